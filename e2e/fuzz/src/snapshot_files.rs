@@ -89,15 +89,22 @@ pub fn written() -> impl Iterator<Item = SnapshotHandle> {
 
 /// Each checkpoint that has payloads, with the content of its only payload file.
 pub fn checkpoints() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let useful = written().filter(|it| it.is_checkpoint() && it.header.payload_bytes > 0);
-    useful.map(|handle| {
+    let useful = written().filter(|it| it.header.payload_bytes > 0);
+    useful.filter_map(|handle| {
         let file = handle.read_at(0, usize::MAX).unwrap();
-        let records = Content::of(&file).unwrap().records;
+        let Content {
+            kind: Kind::Checkpoint(_),
+            records,
+            ..
+        } = Content::of(&file).unwrap()
+        else {
+            return None;
+        };
         let wanted = records.iter().filter_map(|it| it.row.payload());
         let payloads = wanted
             .flat_map(|it| handle.payload(&it).unwrap().unwrap())
             .collect();
-        (file.clone(), payloads)
+        Some((file.clone(), payloads))
     })
 }
 

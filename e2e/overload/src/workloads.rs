@@ -96,7 +96,7 @@ pub async fn progress(tenant: &Tenant) {
     };
     let handle = async |leases: &[v1::Lease]| {
         tenant.settle(leases, report).await;
-        // The progress remains, as the next attempt's checkpoint.
+        // The progress remains for the next attempt.
         tenant.settle(leases, |it| fail(it, 10, false)).await;
     };
     tenant.work(PROGRESS, 500, handle).await;

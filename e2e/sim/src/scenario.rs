@@ -1,4 +1,4 @@
-//! One run: bootstrap a store, load it under faults while the user follows a plan, heal everything, and audit.
+//! One run: bootstrap a store, load it under faults while the user follows a plan, heal everything, and check the result.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -94,7 +94,7 @@ pub async fn run() -> Result<(), Violation> {
         let last = &faults.stores[usize::from(!plan.moved().is_empty())];
         last.expect("been restored", RECOVERY_TIMEOUT, || is_done.get())
             .await?;
-        scenario.audit().await
+        scenario.check_result().await
     };
     tokio::try_join!(user, rest).map(drop)
 }
@@ -239,7 +239,7 @@ impl Scenario {
     }
 
     /// Waits until every namespace is served and all its tasks are complete, and compares them with the history.
-    async fn audit(&self) -> Result<(), Violation> {
+    async fn check_result(&self) -> Result<(), Violation> {
         let owner =
             |namespace| &self.faults.stores[usize::from(self.plan.moved().contains(namespace))];
         let owners = BTreeSet::from_iter(NAMESPACES.iter().map(|it| owner(it).name));
@@ -272,7 +272,7 @@ impl Scenario {
         for (position, namespace) in NAMESPACES.iter().enumerate() {
             let store = owner(namespace);
             let connect = self
-                .client(store, "audit".into())
+                .client(store, "reader".into())
                 .expect("a ready store has a CA");
             let (client, deadline) = (connect().remove(position), now() + TASKS_TIMEOUT);
             let tasks = loop {
@@ -292,7 +292,7 @@ impl Scenario {
                 sleep(Duration::from_secs(5)).await;
             };
             let incarnation = store.object()["status"]["identity"]["incarnation"].as_u64();
-            checks::audit(
+            checks::check_tasks(
                 &history(),
                 incarnation.unwrap_or(0) as u16,
                 namespace,

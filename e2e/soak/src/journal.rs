@@ -14,7 +14,7 @@ use crate::verdict::growth::Sample;
 /// What a run counts. The report lists each, so that one that never happened is visible.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Counter {
-    #[display("tasks audited")]
+    #[display("tasks compared")]
     Tasks,
     #[display("of these, in FIFO groups")]
     FifoTasks,

@@ -2,7 +2,7 @@
 //! stays correct and that its resource usage stays flat.
 //!
 //! ```text
-//! schedule ─▶ faults, maintenance ─▶ members ◀─ store ◀─ workload ─▶ verdict::audit
+//! schedule ─▶ faults, maintenance ─▶ members ◀─ store ◀─ workload ─▶ verdict::ledger
 //!                                       └─▶ sampler ─▶ journal ─▶ verdict::growth ─▶ report
 //! ```
 //!

@@ -16,7 +16,7 @@ use crate::rate_limit::RateLimit;
 use limits::BACKUP_PARTS_READ_AHEAD;
 use raft::transport::tls::sha256_hex;
 use storage::background;
-use storage::snapshot::audit;
+use storage::snapshot::verify_stream;
 
 /// Reads every part and checks its size and hash. Together they must form the snapshot that the manifest describes,
 /// with rows that match its state hash. Writes the bytes to `sink` and returns it. An error names the faulty object.
@@ -29,14 +29,14 @@ pub async fn verify_parts<W: Write + Send + 'static>(
 ) -> Result<W, Error> {
     reporter.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
     let (sender, parts) = mpsc::channel(1);
-    let audit = background::run(move || {
+    let verified = background::run(move || {
         let mut input = Assembled {
             parts,
             part: Bytes::new(),
             sink,
             failed: None,
         };
-        let checked = audit(&mut input);
+        let checked = verify_stream(&mut input);
         (checked, input.failed, input.sink)
     });
     let mut fetched = futures::stream::iter(0..manifest.parts.len())
@@ -49,7 +49,7 @@ pub async fn verify_parts<W: Write + Send + 'static>(
         }
     }
     drop(sender);
-    let (checked, failed, sink) = audit.await?;
+    let (checked, failed, sink) = verified.await?;
     if let Some(error) = failed {
         return Err(Error::Local(error));
     }

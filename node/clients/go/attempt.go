@@ -12,12 +12,12 @@ import (
 type attempt struct {
 	task TaskInfo
 	// Written by the handler's goroutine. The outcome is read only after it has ended.
-	checkpoint atomic.Pointer[string]
-	logged     atomic.Bool
-	outcome    v1.Settle
+	reported atomic.Pointer[string]
+	logged   atomic.Bool
+	outcome  v1.Settle
 
 	cancel context.CancelCauseFunc
-	// The checkpoint for the next renewal, and the last one that needs no more sending.
+	// The progress for the next renewal, and the last one that needs no more sending.
 	due, saved *string
 	// Whether to renew as soon as no other renewal is in flight.
 	urgent bool

@@ -76,13 +76,13 @@ func (s Settle) settle() (v1.Settle, error) {
 	return completion(s.Task.lease(), s.Result)
 }
 
-// Extend renews a lease. It is an item of [Store.ExtendMany], or an [Effect] that commits a checkpoint together with
+// Extend renews a lease. It is an item of [Store.ExtendMany], or an [Effect] that commits progress together with
 // the other effects.
 type Extend struct {
 	Task Leased
 	// Lease defaults to the duration that was granted.
 	Lease time.Duration
-	// Progress is a checkpoint for the next attempt, of up to 4 KiB. Empty keeps the previous one.
+	// Progress is for the next attempt to resume from, up to 4 KiB. Empty keeps the previous one.
 	Progress string
 }
 

@@ -20,7 +20,7 @@ func (e *engine) poll(now time.Time) {
 	}
 	var held []*attempt
 	for a := range e.running {
-		if a.due = a.checkpoint.Load(); a.due != a.saved {
+		if a.due = a.reported.Load(); a.due != a.saved {
 			a.urgent = true
 		}
 		if !a.lost && now.Sub(a.claimedAt) > pollInterval {

@@ -59,7 +59,7 @@ func (e *engine) lose(a *attempt, now time.Time) {
 	}
 }
 
-// extension returns the renewal of an attempt's lease, with the checkpoint that is due.
+// extension returns the renewal of an attempt's lease, with the progress that is due.
 func (e *engine) extension(a *attempt) v1.Settle {
 	extend := &v1.ExtendRequest{Lease: a.task.lease(), LeaseMs: v1.Duration(e.config.Lease)}
 	if a.due != a.saved {
@@ -69,11 +69,11 @@ func (e *engine) extension(a *attempt) v1.Settle {
 }
 
 func (e *engine) renew(sent time.Time, batch []*attempt) {
-	extends, checkpoints := make([]v1.Settle, len(batch)), make([]*string, len(batch))
+	extends, reports := make([]v1.Settle, len(batch)), make([]*string, len(batch))
 	// Leave time to fail over from a member that hangs, before the first lease expires.
 	timeout := workerTimeout
 	for i, a := range batch {
-		extends[i], checkpoints[i] = e.extension(a), a.due
+		extends[i], reports[i] = e.extension(a), a.due
 		timeout = min(timeout, max(a.expiresAt.Sub(sent), time.Second))
 	}
 	e.background(&e.renewing, func() func() {
@@ -96,8 +96,8 @@ func (e *engine) renew(sent time.Time, batch []*attempt) {
 					result, err = results[i], itemError(results[i].Error)
 				}
 				if !isTransient(err) {
-					// A checkpoint that the store rejects is dropped, or it would cost the lease.
-					a.saved = checkpoints[i]
+					// Progress that the store rejects is dropped, or it would cost the lease.
+					a.saved = reports[i]
 				}
 				e.renewed(a, sent, now, result.Extended, err)
 			}

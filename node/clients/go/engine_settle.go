@@ -20,8 +20,8 @@ func (e *engine) report(a *attempt, outcome v1.Settle) {
 	if a.lost {
 		return
 	}
-	if a.due = a.checkpoint.Load(); outcome.Complete == nil && a.due != a.saved {
-		// Save the checkpoint for the next attempt. The store applies a batch in order.
+	if a.due = a.reported.Load(); outcome.Complete == nil && a.due != a.saved {
+		// Save the progress for the next attempt. The store applies a batch in order.
 		e.outcomes = append(e.outcomes, settlement{e.extension(a), a})
 	}
 	e.outcomes = append(e.outcomes, settlement{outcome, a})
@@ -83,7 +83,7 @@ func (e *engine) rejected(s settlement, err error) {
 	const message = "the store rejected the outcome of a task"
 	switch a := s.attempt; {
 	case s.Extend != nil:
-	// The next attempt resumes from an earlier checkpoint.
+	// The next attempt resumes from earlier progress.
 	case isLeaseLost(err) && a.hasTimedOut(time.Now()):
 		e.logFailure(a, "a task timed out", context.DeadlineExceeded)
 	case isLeaseLost(err):

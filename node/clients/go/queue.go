@@ -152,7 +152,7 @@ func (q Queue[P, R]) handler(handle func(context.Context, *Task[P]) (R, error)) 
 		if err != nil {
 			return nil, err
 		}
-		task.checkpoint = &a.checkpoint
+		task.reported = &a.reported
 		return handle(ctx, task)
 	}
 }

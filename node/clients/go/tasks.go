@@ -20,19 +20,19 @@ type Task[P any] struct {
 	TaskInfo
 	Payload P
 
-	checkpoint *atomic.Pointer[string]
+	reported *atomic.Pointer[string]
 }
 
 // SetProgress reports a handler's progress, of up to 4 KiB. The worker saves it within a second, and when the
-// attempt fails or is released. The next attempt finds it in Progress, as a checkpoint.
+// attempt fails or is released. The next attempt finds it in Progress.
 //
 // It does no I/O, and is safe for concurrent use. Outside a worker, see [Extend].
 func (t *Task[P]) SetProgress(progress string) error {
 	if len(progress) > v1.ExtendProgressBytesMax || !utf8.ValidString(progress) {
 		return errorf("INVALID_FIELD", "progress must be valid UTF-8 of at most %d bytes", v1.ExtendProgressBytesMax)
 	}
-	if t.checkpoint != nil {
-		t.checkpoint.Store(&progress)
+	if t.reported != nil {
+		t.reported.Store(&progress)
 	}
 	return nil
 }

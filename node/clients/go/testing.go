@@ -21,7 +21,7 @@ type Outcome[R any] struct {
 	Discarded, Released bool
 	// Delay is that of [RetryAfter] or [Release].
 	Delay time.Duration
-	// Progress is the last checkpoint.
+	// Progress is what the handler reported last.
 	Progress string
 }
 
@@ -37,7 +37,7 @@ func (q Queue[P, R]) RunHandler(
 	}
 	a := &attempt{task: task.TaskInfo}
 	settle, err := a.run(ctx, q.handler(handle), nil)
-	o.Err, o.Progress = err, *cmp.Or(a.checkpoint.Load(), &task.Progress)
+	o.Err, o.Progress = err, *cmp.Or(a.reported.Load(), &task.Progress)
 	if err != nil {
 		settle = incompletion(task.lease(), err)
 	}

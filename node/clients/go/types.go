@@ -271,7 +271,7 @@ type TaskInfo struct {
 	// Name of the worker that holds the lease. Empty unless the task is running.
 	Worker string
 
-	// Last reported progress. The next attempt receives it as a checkpoint.
+	// Last reported progress. The next attempt receives it, and can resume from there.
 	Progress string
 
 	Labels []string

@@ -80,7 +80,7 @@ func TestUnusualOutcomes(t *testing.T) {
 	}
 }
 
-func TestCheckpointReachesTheNextAttempt(t *testing.T) {
+func TestProgressReachesTheNextAttempt(t *testing.T) {
 	ctx, s := setUp(t, Config{})
 	queue := NewQueue[struct{}, string]("pages")
 	w := NewWorker(s, WorkerConfig{})

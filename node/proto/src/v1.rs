@@ -1893,7 +1893,7 @@ pub struct Task {
     /// Name of the worker that holds the lease. Empty unless the task is running.
     #[prost(string, tag = "28")]
     pub worker: ::prost::alloc::string::String,
-    /// Last reported progress. The next attempt receives it as a checkpoint.
+    /// Last reported progress. The next attempt receives it, and can resume from there.
     #[prost(string, tag = "29")]
     pub progress: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "30")]
@@ -2180,7 +2180,7 @@ pub struct ExtendRequest {
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// Progress or checkpoint, which the next attempt also receives. Empty keeps the previous value.
+    /// Progress, which the next attempt also receives. Empty keeps the previous value.
     ///
     /// At most 4 KiB.
     #[prost(string, tag = "3")]
@@ -4035,7 +4035,7 @@ pub mod effect {
         #[prost(message, tag = "5")]
         Create(super::CreateTask),
         /// Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which
-        /// commits a checkpoint atomically with the other effects.
+        /// commits progress atomically with the other effects.
         #[prost(message, tag = "6")]
         Settle(super::Settle),
     }

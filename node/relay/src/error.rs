@@ -8,8 +8,8 @@ use crate::postgres::UrlError;
 pub enum Error {
     #[error("store request failed")]
     Store(#[from] CallError),
-    #[error("the record {key} is not an outbox checkpoint")]
-    Checkpoint {
+    #[error("the record {key} is not an outbox cursor")]
+    Cursor {
         key: String,
         source: serde_json::Error,
     },

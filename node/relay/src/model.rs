@@ -15,7 +15,7 @@ use state::model::Token;
 use taskstore_api::v1;
 
 use crate::batch::{InvalidRow, Row};
-use crate::checkpoint::{Checkpoint, LostRange, Stored};
+use crate::cursor::{Cursor, LostRange, Stored};
 use crate::error::Error;
 use crate::relay::{Outbox, Outcome, Rejection, Relay, Store};
 
@@ -46,7 +46,7 @@ impl TableRow {
 #[derive(Debug, Clone)]
 struct Transaction {
     expected: u64,
-    checkpoint: Checkpoint,
+    cursor: Cursor,
     tasks: Vec<v1::CreateTask>,
 }
 
@@ -88,7 +88,7 @@ impl World {
     fn stored(&self) -> Stored {
         let last = self.log.last().map(|(revision, transaction)| Stored {
             revision: *revision,
-            checkpoint: transaction.checkpoint.clone(),
+            cursor: transaction.cursor.clone(),
         });
         last.unwrap_or_default()
     }
@@ -170,12 +170,12 @@ impl Store for Network<'_> {
     async fn commit(
         &self,
         expected: u64,
-        checkpoint: &Checkpoint,
+        cursor: &Cursor,
         tasks: &[v1::CreateTask],
     ) -> Result<Outcome, Error> {
         let transaction = Transaction {
             expected,
-            checkpoint: checkpoint.clone(),
+            cursor: cursor.clone(),
             tasks: tasks.to_vec(),
         };
         self.call(|world| {

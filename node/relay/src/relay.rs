@@ -8,22 +8,22 @@ use tracing::warn;
 
 use crate::batch::{self, Batch, InvalidRow, Row};
 use crate::blocked::{BlockedQueues, SlowQueues};
-use crate::checkpoint::{Checkpoint, LostRange, Stored};
+use crate::cursor::{Cursor, LostRange, Stored};
 use crate::error::Error;
 
-/// How often the relay rereads the checkpoint and deletes expired rows.
+/// How often the relay rereads the cursor and deletes expired rows.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub trait Store {
-    /// Returns the checkpoint, and the store's revision at the time of the read.
+    /// Returns the cursor, and the store's revision at the time of the read.
     async fn read(&self) -> Result<(Stored, u64), Error>;
 
-    /// Creates the tasks and replaces the checkpoint atomically, if it still has the `expected` revision. After an
+    /// Creates the tasks and replaces the cursor atomically, if it still has the `expected` revision. After an
     /// error, the transaction may still commit.
     async fn commit(
         &self,
         expected: u64,
-        checkpoint: &Checkpoint,
+        cursor: &Cursor,
         tasks: &[v1::CreateTask],
     ) -> Result<Outcome, Error>;
 
@@ -36,7 +36,7 @@ pub enum Outcome {
     Committed {
         revision: u64,
     },
-    /// The checkpoint has changed.
+    /// The cursor has changed.
     Conflict,
     /// One of the tasks caused this.
     Rejected(Rejection),
@@ -84,7 +84,7 @@ pub enum Step {
 pub struct Relay<O, S> {
     outbox: O,
     store: S,
-    /// The last checkpoint seen, if its rows are known to be marked.
+    /// The last cursor seen, if its rows are known to be marked.
     marked: Option<Stored>,
     maintenance_due: Option<Instant>,
     /// The ranges that were last passed to `mark_lost`, which scans the table.
@@ -111,7 +111,7 @@ impl<O: Outbox, S: Store> Relay<O, S> {
 
     /// Sends at most one batch.
     pub async fn step(&mut self, now: Instant) -> Result<Step, Error> {
-        // After an early return, `marked` stays empty and the next step starts from the store's checkpoint.
+        // After an early return, `marked` stays empty and the next step starts from the store's cursor.
         let is_fresh = self.maintenance_due.is_some_and(|due| now < due);
         let stored = match self.marked.take() {
             Some(stored) if is_fresh => stored,
@@ -144,11 +144,11 @@ impl<O: Outbox, S: Store> Relay<O, S> {
         self.send(stored, batch, now).await
     }
 
-    /// Reads the checkpoint, and brings the table up to date with it.
+    /// Reads the cursor, and brings the table up to date with it.
     async fn synchronize(&mut self, now: Instant) -> Result<Stored, Error> {
         self.outbox.inspect().await?;
         let (stored, revision) = self.store.read().await?;
-        let rows = &stored.checkpoint.rows;
+        let rows = &stored.cursor.rows;
         self.outbox.mark_sent(rows, stored.revision).await?;
         let lost = stored.lost(revision);
         if lost != self.lost {
@@ -164,9 +164,9 @@ impl<O: Outbox, S: Store> Relay<O, S> {
     }
 
     async fn send(&mut self, stored: Stored, batch: Batch, now: Instant) -> Result<Step, Error> {
-        let (checkpoint, tasks) = (stored.next(batch.rows), batch.tasks);
-        let (store, first, rows) = (&self.store, &tasks[0], checkpoint.rows.len());
-        let mut outcome = store.commit(stored.revision, &checkpoint, &tasks).await?;
+        let (cursor, tasks) = (stored.next(batch.rows), batch.tasks);
+        let (store, first, rows) = (&self.store, &tasks[0], cursor.rows.len());
+        let mut outcome = store.commit(stored.revision, &cursor, &tasks).await?;
         if batch.is_uniform
             && let Outcome::Rejected(rejection) = &outcome
         {
@@ -174,21 +174,18 @@ impl<O: Outbox, S: Store> Relay<O, S> {
             if let Rejection::Duplicate(_) = rejection {
                 outcome = match store.compare(first).await? {
                     Some(rejection) => Outcome::Rejected(rejection),
-                    None => store.commit(stored.revision, &checkpoint, &[]).await?,
+                    None => store.commit(stored.revision, &cursor, &[]).await?,
                 };
             }
         }
         match outcome {
             Outcome::Committed { revision } => {
-                self.outbox.mark_sent(&checkpoint.rows, revision).await?;
+                self.outbox.mark_sent(&cursor.rows, revision).await?;
                 for task in &tasks {
                     self.blocked.unblock(&task.queue);
                 }
                 self.batch_size = (self.batch_size * 2).min(batch::ROWS_MAX);
-                self.marked = Some(Stored {
-                    revision,
-                    checkpoint,
-                });
+                self.marked = Some(Stored { revision, cursor });
                 return Ok(Step::Sent(rows));
             }
             Outcome::Conflict => return Ok(Step::Conflict),
@@ -198,7 +195,7 @@ impl<O: Outbox, S: Store> Relay<O, S> {
                     id,
                     error: error.clone(),
                 };
-                let invalid: Vec<_> = checkpoint.rows.into_iter().map(invalid).collect();
+                let invalid: Vec<_> = cursor.rows.into_iter().map(invalid).collect();
                 self.mark_invalid(&invalid).await?;
             }
             Outcome::Rejected(Rejection::Blocked(error)) => {

@@ -1,11 +1,11 @@
-//! Reads and replaces the checkpoint in a real store.
+//! Reads and replaces the cursor in a real store.
 
 use state::model::Name;
 use taskstore_api::v1::condition::Condition;
 use taskstore_api::v1::effect::Effect;
 use taskstore_api::{CallError, TaskStoreClient, v1};
 
-use crate::checkpoint::{Checkpoint, Stored};
+use crate::cursor::{Cursor, Stored};
 use crate::error::Error;
 use crate::relay::{Outcome, Rejection, Store};
 
@@ -36,13 +36,13 @@ impl Store for RemoteStore {
         let Some(record) = response.records.first() else {
             return Ok((Stored::default(), response.revision));
         };
-        let malformed = |source| Error::Checkpoint {
+        let malformed = |source| Error::Cursor {
             key: self.key.clone(),
             source,
         };
         let stored = Stored {
             revision: record.revision,
-            checkpoint: serde_json::from_slice(&record.value).map_err(malformed)?,
+            cursor: serde_json::from_slice(&record.value).map_err(malformed)?,
         };
         Ok((stored, response.revision))
     }
@@ -50,14 +50,14 @@ impl Store for RemoteStore {
     async fn commit(
         &self,
         expected: u64,
-        checkpoint: &Checkpoint,
+        cursor: &Cursor,
         tasks: &[v1::CreateTask],
     ) -> Result<Outcome, Error> {
         let unchanged = Condition::Record(v1::RecordIs {
             key: self.key.clone(),
             revision: expected,
         });
-        let value = serde_json::to_vec(checkpoint).expect("plain values always encode");
+        let value = serde_json::to_vec(cursor).expect("plain values always encode");
         let put = Effect::Put(v1::Put {
             key: self.key.clone(),
             value: value.into(),

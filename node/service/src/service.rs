@@ -22,7 +22,7 @@ use crate::local::LocalReads;
 use crate::long_poll::LongPolls;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::peer::admission::Admission;
+use crate::peer::reservation::Reservation;
 use crate::pool::Pool;
 use crate::proposer::Proposer;
 use crate::reader::Reader;
@@ -209,11 +209,11 @@ impl Service {
     /// Decodes and serves a forwarded request, and encodes the response.
     pub async fn serve_peer(&self, body: Bytes, deadline: Instant) -> Bytes {
         let encode = |response| peer::encode_response(response, self.level_gate.level());
-        let (response, admission) = match self.start_forwarded(body, deadline) {
+        let (response, reservation) = match self.start_forwarded(body, deadline) {
             Ok(started) => started,
             Err(error) => return encode(Err(error)),
         };
-        let response = admission.respond(&self.pool, encode(response.await));
+        let response = reservation.respond(&self.pool, encode(response.await));
         response.unwrap_or_else(|exhausted| encode(Err(exhausted.into())))
     }
 
@@ -221,14 +221,14 @@ impl Service {
         &self,
         body: Bytes,
         deadline: Instant,
-    ) -> Result<(BoxFuture<'_, Result<Response, Error>>, Admission), Error> {
+    ) -> Result<(BoxFuture<'_, Result<Response, Error>>, Reservation), Error> {
         let (mut request, command) = peer::decode_request(&body)?;
-        let admission = Admission::of(&self.pool, &mut request, body.len())?;
+        let reservation = Reservation::of(&self.pool, &mut request, body.len())?;
         let response = match command {
             None => self.serve(request, Origin::Peer, deadline),
             command => self.dispatch(request, command, Origin::Peer, deadline),
         };
-        Ok((response, admission))
+        Ok((response, reservation))
     }
 
     pub fn serve(

@@ -183,12 +183,12 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         if let Some(newest) = &self.newest {
             return with_meta(newest.clone());
         }
-        let cut = self
+        let taken = self
             .store
             .take_snapshot(|_| std::future::ready(Ok(())))
             .await;
-        match (cut, self.store.snapshots().newest()) {
-            (Ok(Some(cut)), _) => with_meta(cut),
+        match (taken, self.store.snapshots().newest()) {
+            (Ok(Some(taken)), _) => with_meta(taken),
             (_, Some(newest)) => with_meta(newest),
             (Err(error), None) => Err(error),
             // The log was purged and there is no snapshot. `start::decide` rejects such a member, so only the

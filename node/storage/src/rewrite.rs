@@ -88,8 +88,8 @@ async fn write(
         store_dir.raise_feature_level(frozen.tables.meta.feature_level)?;
         let dir = store_dir.snapshots_directory();
         let snapshots = Snapshots::open(&dir, lineage, Vec::new())?;
-        let cut = snapshots.write(&frozen, &mut payloads)?;
-        snapshots.publish(cut)?;
+        let written = snapshots.write(&frozen, &mut payloads)?;
+        snapshots.publish(written)?;
         io::Result::Ok(store_dir)
     });
     let store_dir = store_dir.await?;

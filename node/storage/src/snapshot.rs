@@ -19,7 +19,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-mod audit;
 mod ballast;
 mod checkpoint;
 mod compaction;
@@ -30,20 +29,21 @@ mod handle;
 mod payload_files;
 mod read;
 mod receive;
+mod stream;
 #[cfg(test)]
 mod tests;
 pub(crate) mod write;
 
-pub use audit::audit;
 pub use checkpoint::Cleanup;
 pub use export::Export;
-pub use format::{Header, Position};
+pub use format::{Header, Kind, Position};
 pub(crate) use handle::Content;
 use handle::ReceivedFiles;
 pub use handle::{SnapshotHandle, Verification};
 use read::PayloadOffsets;
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
+pub use stream::verify_stream;
 pub use write::{Frozen, PayloadSource};
 
 use super::files::{
@@ -56,7 +56,7 @@ use state::model::Feature;
 
 const EXTENSION: &str = ".snapshot";
 const BAD_EXTENSION: &str = "bad";
-const CUT_TEMPORARY: &str = "cut.tmp";
+const TEMPORARY: &str = "cut.tmp";
 pub(crate) const INSTALLING: &str = "installing";
 const RECEIVING: &str = "receive-";
 const SNAPSHOTS_KEPT: usize = 2;
@@ -153,7 +153,7 @@ impl Snapshots {
         create_directory(Step::SnapshotsOpen, dir)?;
         for path in paths_in(dir)? {
             if name_of(&path).ends_with(".tmp") && !name_of(&path).starts_with(RECEIVING) {
-                remove_if_exists(Step::HalfCutRemove, &path)?;
+                remove_if_exists(Step::PartialSnapshotRemove, &path)?;
             }
         }
         let mut kept = Vec::new();
@@ -255,10 +255,10 @@ impl Snapshots {
         &self,
         encode: impl FnOnce(&mut dyn io::Write) -> io::Result<PayloadOffsets>,
     ) -> io::Result<SnapshotHandle> {
-        let path = self.dir.join(CUT_TEMPORARY);
-        let checked = WritableFile::create(Step::CutCreate, &path).and_then(|file| {
-            let payload_offsets = encode(&mut file.writer(Step::CutWrite))?;
-            file.sync(Step::CutSync)?;
+        let path = self.dir.join(TEMPORARY);
+        let checked = WritableFile::create(Step::SnapshotCreate, &path).and_then(|file| {
+            let payload_offsets = encode(&mut file.writer(Step::SnapshotWrite))?;
+            file.sync(Step::SnapshotSync)?;
             // Drops the cached pages, so that the check below reads from the disk and not from memory.
             rustix::fs::fadvise(file.file(), 0, None, rustix::fs::Advice::DontNeed)?;
             drop(file);
@@ -269,7 +269,7 @@ impl Snapshots {
         });
         if checked.is_err() {
             // Frees the space on a full disk.
-            remove_if_exists(Step::CutRemove, &path)?;
+            remove_if_exists(Step::SnapshotRemove, &path)?;
         }
         checked
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::files::corrupt;
-use super::snapshot::{PayloadSource, SnapshotHandle};
+use super::snapshot::{Content, PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{BufferPlan, PAYLOADS_SPILL_BYTES};
 use state::data::PayloadEffect;

@@ -9,7 +9,7 @@ use super::history::{Call, History, Response};
 use super::{Invariant, Violation};
 
 /// Compares a namespace's final tasks, by id, with everything that its store must have.
-pub fn audit(
+pub fn check_tasks(
     history: &History,
     incarnation: u16,
     namespace: &str,

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::history::History;
 pub use self::isolation::check_isolated;
-pub use self::ledger::audit;
+pub use self::ledger::check_tasks;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum Invariant {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crds::MemberId;
 
 use super::history::{Call, Entry, History, Injected, Origin, Response};
-use super::{Invariant, audit, check};
+use super::{Invariant, check, check_tasks};
 
 const FIRST: u64 = 1 << 48;
 const SECOND: u64 = 2 << 48;
@@ -195,14 +195,14 @@ fn an_old_primary_may_serve_only_without_the_bucket() {
 }
 
 #[test]
-fn the_audit_misses_only_what_the_incarnation_should_have() {
+fn the_task_check_misses_only_what_the_incarnation_should_have() {
     let restored_to = |revision| {
         let history = taken_over(
             history(vec![(0, FIRST + 5, created("a", ""))]),
             revision,
             false,
         );
-        audit(&history, 2, "ns", &BTreeMap::new())
+        check_tasks(&history, 2, "ns", &BTreeMap::new())
     };
     assert!(restored_to(FIRST + 4).is_ok());
     assert!(restored_to(FIRST + 5).is_err());
@@ -218,7 +218,7 @@ fn only_settled_tasks_may_be_evicted_and_each_is_counted() {
         let settles = settled.iter().map(|id| (id.to_string(), 1));
         history.settles_sent = settles.map(|it| (it, Duration::ZERO)).collect();
         history.evicted(1, evicted);
-        audit(&history, 1, "ns", &BTreeMap::new()).is_ok()
+        check_tasks(&history, 1, "ns", &BTreeMap::new()).is_ok()
     };
     assert!(passes(&["a", "b"], 2));
     assert!(!passes(&["a", "b"], 1));

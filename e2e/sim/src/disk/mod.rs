@@ -132,7 +132,7 @@ impl Volume {
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             // The threads that run these hold no lock, so others can run meanwhile.
             Step::FrameSync | Step::PayloadsSync => self.wait_for_sync(),
-            Step::CutSync => {
+            Step::SnapshotSync => {
                 self.wait_while_snapshots_stall();
                 self.wait_for_sync();
             }

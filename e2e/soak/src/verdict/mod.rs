@@ -1,8 +1,8 @@
 //! The verdicts, as pure functions of what the run has observed.
 
-pub mod audit;
 pub mod growth;
 pub mod hashes;
+pub mod ledger;
 
 /// A broken guarantee of the store.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

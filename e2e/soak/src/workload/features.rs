@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_millis(300);
 #[derive(Clone, Copy, Debug)]
 enum Scenario {
     RetryAndRedrive,
-    Checkpoint,
+    Progress,
     LeaseExpiration,
     Timeout,
     Expiration,
@@ -37,7 +37,7 @@ enum Scenario {
 
 const SCENARIOS: [Scenario; 10] = [
     Scenario::RetryAndRedrive,
-    Scenario::Checkpoint,
+    Scenario::Progress,
     Scenario::LeaseExpiration,
     Scenario::Timeout,
     Scenario::Expiration,
@@ -54,7 +54,7 @@ pub async fn run(workload: Workload<'_>) -> Result<()> {
             let queue = &Queue::new(workload.store, format!("{QUEUE_PREFIX}{}", unique_id()));
             let ended = match scenario {
                 Scenario::RetryAndRedrive => retry_and_redrive(queue).await,
-                Scenario::Checkpoint => checkpoint(queue).await,
+                Scenario::Progress => progress(queue).await,
                 Scenario::LeaseExpiration => lease_expiration(queue).await,
                 Scenario::Timeout => timeout(queue).await,
                 Scenario::Expiration => expiration(queue).await,
@@ -130,14 +130,14 @@ async fn complete(queue: &Queue<'_>, id: &str) -> Result<v1::Task> {
     queue.work_until(id, TaskState::Completed, complete).await
 }
 
-async fn checkpoint(queue: &Queue<'_>) -> Result<()> {
+async fn progress(queue: &Queue<'_>) -> Result<()> {
     let id = queue.create(&new_task()).await?.id;
     let mut is_saved = false;
     let resume = async |task: v1::Task, lease: v1::Lease| {
         if task.progress == "half" {
             return queue.complete(lease).await.map(drop);
         }
-        let lost = Violation::LostWrite(format!("the checkpoint of task {}", task.id));
+        let lost = Violation::LostWrite(format!("the progress of task {}", task.id));
         ensure!(!is_saved, lost);
         let extend = v1::ExtendRequest {
             lease: Some(lease.clone()),

@@ -1,6 +1,6 @@
 //! Streams of tasks from a producer to competing workers.
 //!
-//! A stream runs in rounds. Each has its own ledger, which is audited against the store and then dropped, so that
+//! A stream runs in rounds. Each has its own ledger, which is compared with the store and then dropped, so that
 //! memory stays bounded. The queue's totals cover all earlier rounds.
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use super::queue::{LEASE_MS, Queue};
 use super::{Workload, now_ms};
 use crate::journal::Counter;
 use crate::store::{NAMESPACE, is_transient};
-use crate::verdict::audit::{self, Acknowledged, audit};
 use crate::verdict::check_total;
+use crate::verdict::ledger::{self, Acknowledged, compare};
 use crate::wait::STALL_LIMIT;
 
 const WORKERS: usize = 3;
@@ -75,7 +75,7 @@ pub const LARGE: Stream = Stream {
 pub async fn run(workload: Workload<'_>, stream: &'static Stream) -> Result<()> {
     let Workload { store, journal, .. } = workload;
     let queue = Queue::new(store, stream.queue);
-    // Retention by count keeps a round until its audit, however long that takes.
+    // Retention by count keeps a round until its comparison, however long that takes.
     let settings = v1::QueueRules {
         ordered: stream.is_fifo,
         retry_ms_max: 1_000,
@@ -106,7 +106,7 @@ pub async fn run(workload: Workload<'_>, stream: &'static Stream) -> Result<()> 
     Ok(())
 }
 
-/// Creates and completes the round's tasks, and audits them.
+/// Creates and completes the round's tasks, and compares them with the ledger.
 async fn run_round(queue: &Queue<'_>, round: &Arc<Round>) -> Result<Arc<Ledger>> {
     let pace = Pace {
         producer_rest: round.stream.interval,
@@ -120,7 +120,7 @@ async fn run_round(queue: &Queue<'_>, round: &Arc<Round>) -> Result<Arc<Ledger>>
     let ended = until_done(&mut work).await;
     work.stop().await;
 
-    // The audit comes first, because a lost task also stalls the round.
+    // The comparison comes first, because a lost task also stalls the round.
     let request = v1::ListRequest {
         namespace: NAMESPACE.into(),
         queue: queue.name.clone(),
@@ -133,7 +133,7 @@ async fn run_round(queue: &Queue<'_>, round: &Arc<Round>) -> Result<Arc<Ledger>>
     let read = |page: v1::ListResponse| stored.extend(page.tasks);
     queue.store.client().pages(request, read).await?;
     let acknowledged = round.acknowledged(&work.ledger);
-    audit(&acknowledged, &stored, round.stream.is_fifo)?;
+    compare(&acknowledged, &stored, round.stream.is_fifo)?;
     ended.map(|()| work.ledger)
 }
 
@@ -208,7 +208,7 @@ impl Job for Round {
     }
 
     fn result(&self, task: &v1::Task) -> Bytes {
-        audit::result(task)
+        ledger::result(task)
     }
 
     fn retries(&self, error: &anyhow::Error) -> bool {

@@ -5,7 +5,7 @@
 //! If only the process is killed, the page cache survives, so the next process finds a plain copy of the volume.
 //! `log_faults` tests power loss within the log's files, sector by sector.
 //!
-//! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=CutSync` ignores the fsyncs of one step, to check that
+//! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=SnapshotSync` ignores the fsyncs of one step, to check that
 //! a test notices.
 
 extern crate taskstore_app as app;

@@ -369,7 +369,11 @@ fn a_log_that_gives_a_different_state_is_detected() {
 async fn a_restore_that_fails_at_its_last_step_leaves_a_blank_volume() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
-    for step in [Step::StoreDirRename, Step::CurrentReplace, Step::CutWrite] {
+    for step in [
+        Step::StoreDirRename,
+        Step::CurrentReplace,
+        Step::SnapshotWrite,
+    ] {
         let mut test = CrashTest::blank(&rig, "failing");
         let recorder = test.watch();
         recorder.fail_once(step, io::ErrorKind::StorageFull);

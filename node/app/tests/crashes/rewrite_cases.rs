@@ -293,7 +293,7 @@ async fn a_rewrite_on_a_full_disk_removes_only_redundant_data() {
     let recorder = test.watch();
     let full = io::ErrorKind::StorageFull;
     recorder.fail_once(Step::SegmentFill, full);
-    recorder.fail_once(Step::CutWrite, full);
+    recorder.fail_once(Step::SnapshotWrite, full);
     has_no_room(&rig, test.root()).await;
     let left = list(&test.root().join(SNAPSHOTS)).unwrap();
     assert_eq!(left.len(), 1);
@@ -303,7 +303,7 @@ async fn a_rewrite_on_a_full_disk_removes_only_redundant_data() {
         !test.root().join("store-2.rewriting").exists(),
         "its space is free"
     );
-    recorder.fail_once(Step::CutWrite, full);
+    recorder.fail_once(Step::SnapshotWrite, full);
     has_no_room(&rig, test.root()).await;
     assert_eq!(
         fs::read_dir(test.root().join(SNAPSHOTS)).unwrap().count(),

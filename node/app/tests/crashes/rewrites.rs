@@ -169,7 +169,7 @@ pub async fn rewrite_on_a_full_disk(rig: &Rig, report: &mut Report) {
     let (mut test, last) = volume(rig, "rewrite on a full disk").await;
     test.leave_an_image();
     let recorder = test.watch();
-    recorder.fail_once(Step::CutWrite, io::ErrorKind::StorageFull);
+    recorder.fail_once(Step::SnapshotWrite, io::ErrorKind::StorageFull);
     rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await.unwrap();
     crashed(test, last, report).await;
 }

@@ -142,9 +142,9 @@ async fn cuts_on_a_bad_disk(rig: &Rig, report: &mut Report) {
     member.cut().await.unwrap();
     let recorder = test.watch();
     member.agree(rig.history.slice(20..24)).await;
-    recorder.fail_once(Step::CutSync, io::ErrorKind::Other);
+    recorder.fail_once(Step::SnapshotSync, io::ErrorKind::Other);
     member.cut().await.unwrap_err();
-    recorder.fail_once(Step::CutWrite, io::ErrorKind::StorageFull);
+    recorder.fail_once(Step::SnapshotWrite, io::ErrorKind::StorageFull);
     member.cut().await.unwrap();
     member.agree(rig.history.slice(24..28)).await;
     recorder.fail_once(Step::BallastReserve, io::ErrorKind::StorageFull);

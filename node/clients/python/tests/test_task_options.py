@@ -111,7 +111,7 @@ def test_expired_task_is_discarded(store: Store) -> None:
     assert store.get(created.id).state == "DISCARDED"
 
 
-def test_next_attempt_resumes_from_the_checkpoint(store: Store) -> None:
+def test_next_attempt_resumes_from_the_progress(store: Store) -> None:
     worker = Worker(store, wait=1)
     seen: list[str] = []
 

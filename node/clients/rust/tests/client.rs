@@ -703,7 +703,7 @@ where
 }
 
 #[tokio::test]
-async fn progress_is_throttled_and_the_last_checkpoint_precedes_a_failure() {
+async fn progress_is_throttled_and_the_last_report_precedes_a_failure() {
     let mut member = member(Vec::new(), vec![claimed("a", MINUTE_MS)]).await;
     let start = std::time::Instant::now();
     dispatch(&member, |context| async move {

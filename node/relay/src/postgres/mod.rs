@@ -18,7 +18,7 @@ use self::inspect::{Features, inspect};
 pub use self::table::Table;
 pub use self::url::UrlError;
 use crate::batch::{BYTES_MAX, InvalidRow, ROW_BYTES_MAX, Row};
-use crate::checkpoint::LostRange;
+use crate::cursor::LostRange;
 use crate::error::Error;
 use crate::relay::Outbox;
 

@@ -1,7 +1,7 @@
 //! The encoding of requests and responses between members. No other module sees these formats.
 
-pub(crate) mod admission;
 pub(crate) mod legacy;
+pub(crate) mod reservation;
 pub(crate) mod response;
 
 use bytes::Bytes;

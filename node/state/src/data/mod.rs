@@ -1,7 +1,7 @@
 //! `State`, and the primitive changes that keep its tables, indexes and hash consistent. Commands are built from these.
 
 mod access;
-mod admission;
+mod allowance;
 mod charges;
 mod details;
 mod errors;
@@ -22,7 +22,7 @@ mod takeover;
 mod tasks;
 mod unique_keys;
 
-pub(crate) use self::admission::*;
+pub(crate) use self::allowance::*;
 pub use self::fixed_limits::*;
 pub use self::links::*;
 pub use self::load::*;

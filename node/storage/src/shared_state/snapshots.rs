@@ -69,7 +69,7 @@ impl SharedState {
             flushed = flushed(applied) => flushed?,
         }
         let shared = self.shared.clone();
-        let cut = self.snapshot_thread.run(move || {
+        let written = self.snapshot_thread.run(move || {
             if cleanup.is_some() {
                 let keeps = payloads
                     .base()
@@ -78,15 +78,15 @@ impl SharedState {
                     return Ok(None);
                 }
             }
-            let written = shared.cut(&frozen, payloads, cleanup)?;
+            let written = shared.write(&frozen, payloads, cleanup)?;
             let published = shared.snapshots.publish(written)?;
             let unneeded = shared.data_mut().payloads.rebase(published.clone());
             drop(unneeded);
             Ok(Some(published))
         });
-        match cut.await {
+        match written.await {
             Err(_) if self.shared.is_superseded() => Ok(None),
-            cut => cut,
+            written => written,
         }
     }
 
@@ -102,10 +102,10 @@ impl SharedState {
     /// Takes a snapshot of the state before the first entry. It is never published.
     pub(crate) async fn take_empty_snapshot(&self) -> io::Result<SnapshotHandle> {
         let shared = self.shared.clone();
-        let cut = self
+        let written = self
             .snapshot_thread
-            .run(move || shared.cut(&Frozen::default(), Tiers::default(), None));
-        cut.await
+            .run(move || shared.write(&Frozen::default(), Tiers::default(), None));
+        written.await
     }
 }
 
@@ -121,7 +121,7 @@ impl Shared {
         Some((applied, frozen, data.payloads.clone()))
     }
 
-    fn cut(
+    fn write(
         &self,
         frozen: &Frozen,
         payloads: Tiers,
@@ -132,12 +132,12 @@ impl Shared {
             shared: self,
             failed: false,
         };
-        let cut = self.snapshots.write_for(frozen, &mut source, cleanup);
-        if let (Err(error), true) = (&cut, source.failed) {
+        let written = self.snapshots.write_for(frozen, &mut source, cleanup);
+        if let (Err(error), true) = (&written, source.failed) {
             // No later snapshot could succeed. The next start finds out what is damaged.
             (self.fatal)("reading payloads for a snapshot", error);
         }
-        cut
+        written
     }
 }
 

@@ -256,7 +256,7 @@ struct UnderWay {
 
 impl UnderWay {
     async fn of(member: &Member) -> UnderWay {
-        UnderWay::at(member, DiskStep::CutWrite).await
+        UnderWay::at(member, DiskStep::SnapshotWrite).await
     }
 
     async fn at(member: &Member, step: DiskStep) -> UnderWay {

@@ -266,7 +266,7 @@ fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
         snapshots.write(&frozen(&whole), &mut Held(&none)).is_err(),
         "payloads that are nowhere"
     );
-    assert!(!snapshots.dir().join(CUT_TEMPORARY).exists());
+    assert!(!snapshots.dir().join(TEMPORARY).exists());
 }
 
 #[test]
@@ -308,13 +308,13 @@ fn the_newest_two_are_kept_and_a_bad_newest_leaves_the_older_one() {
     let mut bytes = fs::read(&files[0].path).expect("read");
     bytes[100] ^= 1;
     fs::write(&files[0].path, bytes).expect("written");
-    fs::write(dir.path().join(CUT_TEMPORARY), b"half").expect("written");
+    fs::write(dir.path().join(TEMPORARY), b"half").expect("written");
     let again = open(dir.path());
     assert_eq!(
         again.newest().map(|handle| handle.position().index),
         Some(world.index - 2)
     );
-    assert!(!dir.path().join(CUT_TEMPORARY).exists());
+    assert!(!dir.path().join(TEMPORARY).exists());
 }
 
 /// A writer that accepts this many bytes, and then reports a full disk.
@@ -352,7 +352,7 @@ fn a_full_disk_at_any_offset_is_an_error_and_keeps_the_older_snapshot() {
         .expect_err("the disk is full");
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     }
-    fs::create_dir(dir.path().join(CUT_TEMPORARY)).expect("made");
+    fs::create_dir(dir.path().join(TEMPORARY)).expect("made");
     assert!(
         snapshots
             .write(&frozen, &mut Held(&world.payloads))

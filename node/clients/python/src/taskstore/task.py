@@ -74,8 +74,8 @@ class Created(NamedTuple):
 class Task(TaskFields, Generic[Payload]):
     """A task. Payload and result are present after a claim, or when requested.
 
-    After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) as a
-    checkpoint for the next attempt.
+    After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) for
+    the next attempt to resume from.
     """
 
     id: str

@@ -1,4 +1,4 @@
-//! Resumable background jobs: each is a task, with a record for its checkpoint.
+//! Resumable background jobs: each is a task, with a record for its progress.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::store::Store;
 pub struct Job {
     pub id: String,
     pub params: bytes::Bytes,
-    /// The last checkpoint, which may come from a process that crashed.
+    /// The last progress, which may come from a process that crashed.
     pub cursor: u64,
     lease: v1::Lease,
 }
@@ -67,7 +67,7 @@ impl Store {
         }))
     }
 
-    /// Saves a checkpoint and extends the lease, or finishes the job, in one transaction. Fails with LEASE_LOST if
+    /// Saves its progress and extends the lease, or finishes the job, in one transaction. Fails with LEASE_LOST if
     /// another process has taken over.
     pub async fn report(&self, job: &Job, progress: Progress) -> Result<()> {
         let (lease, cursor) = (Some(job.lease.clone()), cursor(&job.id));

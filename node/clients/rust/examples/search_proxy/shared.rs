@@ -1,4 +1,4 @@
-//! Coordination between processes: leases, checkpoints and canary results.
+//! Coordination between processes: leases, progress and canary results.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Store {
         Ok(lock.await?)
     }
 
-    /// Saves the phase as a checkpoint for the next holder. Fails if the lease is lost.
+    /// Saves the phase for the next holder. Fails if the lease is lost.
     pub async fn note_phase(&self, scope: &str, lock: &Lock, phase: &str) -> Result<()> {
         let write = self.records.write().if_locked(lock);
         done(write.put(&self.leases().key(scope), phase).send().await?)

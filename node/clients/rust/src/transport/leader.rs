@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cluster_view::ClusterView;
+use super::connection::Connection;
 use crate::locked;
-use taskstore_connection::Connection;
 
 /// Minimum interval between dials of the same leader. Member names don't resolve outside their Kubernetes cluster.
 const SAME_LEADER_INTERVAL: Duration = Duration::from_secs(60);

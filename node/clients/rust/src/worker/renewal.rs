@@ -11,7 +11,7 @@ use crate::TaskStoreClient;
 use crate::lease::{Extension, Heartbeat};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the last checkpoint may delay the settle.
+/// How long the last progress may delay the settle.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Renewal {
@@ -57,7 +57,7 @@ impl Renewal {
         }
     }
 
-    /// Sends the last checkpoint, for the next attempt.
+    /// Sends the last progress, for the next attempt.
     pub async fn flush(&mut self, client: &TaskStoreClient) {
         if let Some(progress) = self.unsent_progress() {
             let _ = timeout(FLUSH_TIMEOUT, self.heartbeat.extend(client, Some(progress))).await;

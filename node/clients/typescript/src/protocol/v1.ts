@@ -703,7 +703,7 @@ export interface Task {
   errors: TaskError[];
   /** Name of the worker that holds the lease. Empty unless the task is running. */
   worker: string;
-  /** Last reported progress. The next attempt receives it as a checkpoint. */
+  /** Last reported progress. The next attempt receives it, and can resume from there. */
   progress: string;
   labels: string[];
   /** Timeout of each attempt; 0 means no timeout. */

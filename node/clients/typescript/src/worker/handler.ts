@@ -6,7 +6,7 @@ import type { Task } from "../task.js";
 export interface HandlerContext {
   /** Aborted on a cancellation, a lost lease, a timeout (with a `TimeoutError`), or the end of the grace period. */
   readonly signal: AbortSignal;
-  /** Reports progress or a checkpoint of up to 4 KiB within a second. A retry finds it in `task.progress`. */
+  /** Reports progress of up to 4 KiB within a second. A retry finds it in `task.progress`. */
   readonly setProgress: (progress: string) => void;
 }
 

@@ -1,9 +1,9 @@
 //! Tests budgets and quotas.
 
-mod admission;
 mod charges;
 mod eviction;
 mod floods;
+mod rejections;
 
 use taskstore_proto::v1;
 

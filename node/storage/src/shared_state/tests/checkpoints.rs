@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::snapshot::write::encode;
-use crate::snapshot::{Cleanup, Content, Export, Frozen, audit};
+use crate::snapshot::{Cleanup, Content, Export, Frozen, verify_stream};
 use limits::ERASE_AFTER_MS;
 use state::commands::{Action, Target};
 use state::testing::action_of;
@@ -142,7 +142,7 @@ async fn an_export_is_the_snapshot_of_the_same_state() {
             read_all(&export, 200_001) == snapshot,
             "with payloads of {bytes} bytes"
         );
-        assert_eq!(export.id, audit(&snapshot[..]).unwrap().id);
+        assert_eq!(export.id, verify_stream(&snapshot[..]).unwrap().id);
     }
 }
 
@@ -154,7 +154,7 @@ async fn a_backup_outlasts_the_compaction_of_its_files() {
     member.clean_up(URGENT).await.unwrap();
     assert_eq!(member.file_sizes(), [1_000]);
     assert_eq!(
-        audit(&read_all(&backup, 50_000)[..])
+        verify_stream(&read_all(&backup, 50_000)[..])
             .unwrap()
             .header
             .payload_bytes,

@@ -182,7 +182,7 @@ class TaskFields:
     worker: str = ""
     """Name of the worker that holds the lease. Empty unless the task is running."""
     progress: str = ""
-    """Last reported progress. The next attempt receives it as a checkpoint."""
+    """Last reported progress. The next attempt receives it, and can resume from there."""
     labels: list[str] = field(default_factory=list)
     run_max: float = 0.0
     """Timeout of each attempt; 0 means no timeout."""

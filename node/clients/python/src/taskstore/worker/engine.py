@@ -330,7 +330,7 @@ class Engine:
             # A release uses no attempt, so the task would time out forever.
             outcome = outcome_of_error(task, timeout_error(task))
         if not isinstance(outcome, Complete):
-            await self._leases.save_checkpoint(lease)
+            await self._leases.save_progress(lease)
         await self._settler.settle(task, outcome)
 
     async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:

@@ -75,7 +75,7 @@ class LeaseKeeper:
             if lease.has_progress_due(now):
                 lease.is_due.set()
 
-    async def save_checkpoint(self, lease: HeldLease) -> None:
+    async def save_progress(self, lease: HeldLease) -> None:
         """Send the final progress. If this fails, the next attempt resumes from an earlier one."""
         if lease.task.progress != lease.progress:
             with suppress(StoreError):

@@ -37,7 +37,7 @@ export class Settler {
     if (!held) return;
     held.isSettling = true;
     if (outcome.error) this.leases.logFailure(held, outcome.error);
-    // Save the checkpoint for the next attempt.
+    // Save the progress for the next attempt.
     if (held.progress && outcome.action !== "complete")
       this.#waiting.push({ held, ...encodeRenewal(0, held.progress) });
     this.#waiting.push({ held, action: outcome.action, fields: outcome.fields, size: outcome.size });

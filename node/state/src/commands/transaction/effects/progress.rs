@@ -1,4 +1,4 @@
-//! Extends the lease on a task and stores its progress, so that a checkpoint commits together with the work.
+//! Extends the lease on a task and stores its progress, so that it commits together with the work.
 
 use serde::{Deserialize, Serialize};
 

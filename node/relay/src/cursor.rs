@@ -8,20 +8,20 @@ const LOST_RANGES_MAX: usize = 16;
 
 /// The value of the record, as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Checkpoint {
+pub struct Cursor {
     /// Row ids rather than sequence numbers, which a restored database would reuse.
     pub rows: Vec<String>,
-    /// The revision of the checkpoint that this one replaced. It reveals a restore even if its writer missed it.
+    /// The revision of the cursor that this one replaced. It reveals a restore even if its writer missed it.
     previous: u64,
     /// The ranges lost before `previous`.
     lost: Vec<LostRange>,
 }
 
-/// A checkpoint as the store has it. The default is a missing record.
+/// A cursor as the store has it. The default is a missing record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stored {
     pub revision: u64,
-    pub checkpoint: Checkpoint,
+    pub cursor: Cursor,
 }
 
 /// The revisions strictly between these two were lost in a restore.
@@ -44,17 +44,17 @@ impl LostRange {
 }
 
 impl Stored {
-    /// Returns the lost ranges, if this is the latest checkpoint at the store's `revision`.
+    /// Returns the lost ranges, if this is the latest cursor at the store's `revision`.
     pub fn lost(&self, revision: u64) -> Vec<LostRange> {
-        let mut lost = self.checkpoint.lost.clone();
-        lost.extend(LostRange::between(self.checkpoint.previous, self.revision));
+        let mut lost = self.cursor.lost.clone();
+        lost.extend(LostRange::between(self.cursor.previous, self.revision));
         lost.extend(LostRange::between(self.revision, revision));
         lost.split_off(lost.len().saturating_sub(LOST_RANGES_MAX))
     }
 
-    /// Returns the checkpoint of the next batch.
-    pub fn next(&self, rows: Vec<String>) -> Checkpoint {
-        Checkpoint {
+    /// Returns the cursor of the next batch.
+    pub fn next(&self, rows: Vec<String>) -> Cursor {
+        Cursor {
             rows,
             previous: self.revision,
             lost: self.lost(self.revision),
@@ -73,7 +73,7 @@ mod tests {
     fn then(stored: &Stored, revision: u64) -> Stored {
         Stored {
             revision,
-            checkpoint: stored.next(vec!["a".into()]),
+            cursor: stored.next(vec!["a".into()]),
         }
     }
 
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn the_stored_format_is_stable() {
         let json = r#"{"rows":["a"],"previous":3,"lost":[{"after":1,"before":2}]}"#;
-        let checkpoint: Checkpoint = serde_json::from_str(json).unwrap();
-        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), json);
+        let cursor: Cursor = serde_json::from_str(json).unwrap();
+        assert_eq!(serde_json::to_string(&cursor).unwrap(), json);
     }
 }

@@ -10,24 +10,24 @@ use crate::pool::{
 use crate::request::Request;
 use state::commands::{Command, Effect};
 
-pub struct Admission {
+pub struct Reservation {
     _request: Permit,
     is_read: bool,
 }
 
-impl Admission {
+impl Reservation {
     pub fn of(
         pool: &Arc<Pool>,
         request: &mut Request,
         bytes: usize,
-    ) -> Result<Admission, Exhausted> {
+    ) -> Result<Reservation, Exhausted> {
         // Long polls are limited by their number.
         let waits = request.wait_ms().is_some_and(|wait_ms| *wait_ms > 0);
         let bytes = REQUEST_COPIES * bytes + if waits { 0 } else { CALL_BYTES };
         let request = request.content().0;
         let is_waiting_write = waits && matches!(request, Request::WriteRecords { .. });
         let client = is_waiting_write.then_some(&pool.forwarded_waits);
-        Ok(Admission {
+        Ok(Reservation {
             _request: pool.reserve(client, bytes, priority(request))?,
             is_read: is_read(request),
         })

@@ -17,7 +17,7 @@ pub struct Acknowledged {
     pub tokens: Vec<u64>,
 }
 
-/// The result that a worker stores for the audit: the checksum of the payload that it got, and the claim's revision.
+/// The result that a worker stores for the comparison: the checksum of the payload that it got, and the claim's revision.
 pub fn result(claimed: &v1::Task) -> Bytes {
     format!("{} {}", crc32c(&claimed.payload), claimed.revision).into()
 }
@@ -28,7 +28,7 @@ fn decode(result: &[u8]) -> Option<(u32, u64)> {
 }
 
 /// `acknowledged` is in creation order.
-pub fn audit(
+pub fn compare(
     acknowledged: &[Acknowledged],
     stored: &[v1::Task],
     is_fifo: bool,
@@ -119,7 +119,7 @@ mod tests {
     fn after(change: impl FnOnce(&mut Vec<Acknowledged>, &mut Vec<v1::Task>)) -> String {
         let (mut acknowledged, mut stored) = history();
         change(&mut acknowledged, &mut stored);
-        let verdict = audit(&acknowledged, &stored, true);
+        let verdict = compare(&acknowledged, &stored, true);
         verdict.map_or_else(|violation| violation.to_string(), |()| "ok".into())
     }
 
@@ -160,7 +160,7 @@ mod tests {
         stored[0].revision = 31;
         let (earlier, later) = ("a".to_owned(), "c".to_owned());
         let expected = Violation::OutOfOrder { earlier, later };
-        assert_eq!(audit(&acknowledged, &stored, true), Err(expected));
-        assert_eq!(audit(&acknowledged, &stored, false), Ok(()));
+        assert_eq!(compare(&acknowledged, &stored, true), Err(expected));
+        assert_eq!(compare(&acknowledged, &stored, false), Ok(()));
     }
 }

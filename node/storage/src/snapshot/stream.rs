@@ -10,7 +10,7 @@ use crate::files::bail_corrupt;
 use state::format::RowsHash;
 
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
-pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
+pub fn verify_stream(input: impl Read + Send) -> io::Result<Checked> {
     let blocks = Blocks::begin(input)?;
     if blocks.kind != Kind::Snapshot {
         bail_corrupt!("expected a snapshot, found a checkpoint");
