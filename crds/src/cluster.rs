@@ -18,13 +18,14 @@ use serde::{Deserialize, Serialize};
 use crate::access::Access;
 use crate::backup_policy::BackupPolicy;
 use crate::capacity::{QUOTA_PATTERNS_MAX, Quota};
+use crate::destination::SecretName;
 use crate::env::EnvVar;
 use crate::names::MemberId;
 use crate::quantity::amounts;
-use crate::restore::TIME_PATTERN;
 use crate::service::ClientService;
 use crate::status::TaskStoreClusterStatus;
 use crate::template::{PodTemplate, TemplateMetadata};
+use crate::time::TIME_PATTERN;
 
 /// Desired state of the cluster. A rolling update recreates the pods one at a time, the leader last.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -534,14 +535,6 @@ pub struct Recovery {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7), inner(length(min = 1, max = 253)))]
     pub from_claims: Vec<String>,
-}
-
-/// Reference to a Secret in the same namespace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct SecretName {
-    /// Name of the Secret. Required. Mutable.
-    #[schemars(length(min = 1, max = 253))]
-    pub name: String,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::SecretName;
+/// Reference to a Secret in the same namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecretName {
+    /// Name of the Secret. Required. Mutable.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+}
 
 /// Mount path of the backup volume in the members' pods.
 pub const VOLUME_DIR: &str = "/backups";

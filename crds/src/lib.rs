@@ -36,6 +36,7 @@ pub mod split;
 pub mod standby;
 pub mod status;
 pub mod template;
+pub mod time;
 pub mod validate;
 
 pub use backup::{TaskStoreBackup, TaskStoreBackupStatus};
@@ -43,10 +44,7 @@ pub use backup_policy::BackupPolicy;
 pub use cluster::{TaskStoreCluster, TaskStoreClusterSpec};
 pub use conditions::{ConditionType, Reason};
 pub use names::MemberId;
+pub use names::{GROUP, VERSION};
 pub use restore::{TaskStoreRestore, TaskStoreRestoreStatus};
 pub use status::TaskStoreClusterStatus;
 pub use validate::{Violation, validate};
-
-/// The API group of all our kinds, and the prefix of our labels and annotations.
-pub const GROUP: &str = "taskstore.dev";
-pub const VERSION: &str = "v1alpha1";

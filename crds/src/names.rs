@@ -8,6 +8,10 @@ use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The API group of all our kinds, and the prefix of our labels and annotations.
+pub const GROUP: &str = "taskstore.dev";
+pub const VERSION: &str = "v1alpha1";
+
 /// A pod's name is also its host name, so the cluster name plus the longest member suffix must fit a DNS label.
 pub const CLUSTER_NAME_CHARS_MAX: usize = 63 - "-65535-4294967295".len();
 

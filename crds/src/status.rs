@@ -14,9 +14,9 @@ use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
 use crate::predecessor::{ChosenPredecessor, PredecessorSearch};
-use crate::restore::RestoreUpto;
 use crate::split::{Ownership, PATTERNS_MAX};
 use crate::standby::StandbyStatus;
+use crate::time::RestoreUpto;
 
 pub use crate::job::{OperationKind, Step};
 pub use crate::operation::Operation;
@@ -264,12 +264,6 @@ pub enum Health {
     Blank,
 }
 
-/// Truncates to whole seconds, as Kubernetes does, so that the value equals what is read back.
-pub fn whole_seconds(unix_ms: i64) -> Time {
-    let at = jiff::Timestamp::from_second(unix_ms.div_euclid(1_000));
-    Time(at.unwrap_or(jiff::Timestamp::MAX))
-}
-
 /// Whether `written` is certainly before `at`. Kubernetes stores whole seconds, so times within one second cannot be
 /// ordered.
 pub fn is_before(written: jiff::Timestamp, at: jiff::Timestamp) -> bool {
@@ -505,6 +499,7 @@ pub struct Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::whole_seconds;
 
     #[test]
     fn whole_seconds_round_trip() {

@@ -949,7 +949,7 @@ fn change_before_init(name: &'static str, old: Value, new: Value, verdict: Verdi
 
 fn object(name: &str, spec: Value) -> Value {
     json!({
-        "apiVersion": format!("{}/{}", crate::GROUP, crate::VERSION),
+        "apiVersion": format!("{}/{}", crate::names::GROUP, crate::names::VERSION),
         "kind": "TaskStoreCluster",
         "metadata": {"name": name},
         "spec": spec,

@@ -30,6 +30,21 @@ fn directories_of_the_server_import_one_way() {
 }
 
 #[test]
+fn directories_of_the_storage_import_one_way() {
+    assert_no_cycles("node/storage/src", 0);
+}
+
+#[test]
+fn directories_of_the_backups_import_one_way() {
+    assert_no_cycles("node/backup/src", 0);
+}
+
+#[test]
+fn modules_of_the_crds_import_one_way() {
+    assert_no_cycles("crds/src", 0);
+}
+
+#[test]
 fn directories_of_the_harness_import_one_way() {
     assert_no_cycles("e2e/src", 0);
 }
@@ -65,11 +80,8 @@ fn assert_no_cycles(source_dir: &str, depth: usize) {
             }
         }
     }
-    assert!(
-        dirs.len() > 5,
-        "only {} directories have imports",
-        dirs.len()
-    );
+    let importers = dirs.get(&Module::new()).map_or(0, Parts::len);
+    assert!(importers > 3, "only {importers} parts have imports");
     let cycles: Vec<String> = dirs
         .iter()
         .filter(|(dir, _)| dir.len() <= depth)

@@ -1,8 +1,10 @@
 //! Backup errors, and how object store errors map to them.
 
+pub(crate) mod classify;
+
 use std::{fmt, io};
 
-use crate::bucket::classify::{self, ErrorClass, shortened};
+use self::classify::{ErrorClass, shortened};
 use storage::identity::Lineage;
 
 /// An operation on the object store, and the permission that it needs.

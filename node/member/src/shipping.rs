@@ -24,7 +24,8 @@ use backup::standby::markers::Successors;
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::LogHold;
-use storage::shared_state::{Progress, position};
+use storage::shared_state::Progress;
+use storage::snapshot::Position;
 use storage::types::{Entry, wall_time_ms_of};
 
 /// Maximum interval between rounds. With the upload time, this gives a recovery point objective of about five seconds.
@@ -287,7 +288,7 @@ impl Shipper {
         // An entry that was written in place of another one has a later term, or the same term and a later
         // time.
         let is_later = wall_time_ms_of(own)?.is_some_and(|own_ms| own_ms > end.wall_time_ms);
-        if position(own.log_id) == end.last && !is_later {
+        if Position::of(own.log_id) == end.last && !is_later {
             return Ok(end);
         }
         Err(diverged(archive, end.last))

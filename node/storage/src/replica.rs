@@ -15,7 +15,7 @@ use crate::files::{bail_corrupt, corrupt, free_bytes, paths_in};
 use crate::identity::Lineage;
 use crate::machine::decode;
 use crate::rewrite::RecoveredState;
-use crate::shared_state::{AppliedState, position};
+use crate::shared_state::AppliedState;
 use crate::snapshot::{Cleanup, Frozen, Position, Snapshots, Verification, file_name, scan};
 use crate::spill::Scratch;
 use crate::tiers::Tiers;
@@ -85,7 +85,7 @@ impl Replica {
     }
 
     pub fn last(&self) -> Position {
-        position(self.last)
+        Position::of(self.last)
     }
 
     /// Applies the next entry, and then spills payloads or takes a snapshot if that is due.

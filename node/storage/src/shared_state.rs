@@ -247,10 +247,3 @@ pub(super) fn meta_of(header: &Header) -> io::Result<SnapshotMetaOf<TypeConfig>>
         last_membership: get_stored_membership(&mut &header.membership[..]).map_err(corrupt)?,
     })
 }
-
-pub fn position(log_id: LogId) -> Position {
-    Position {
-        term: log_id.committed_leader_id().term,
-        index: log_id.index(),
-    }
-}

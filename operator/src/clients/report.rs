@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use crds::backup::BackupPhase;
 use crds::destination::Lineage;
-use crds::restore::RestoreUpto;
-use crds::status::{Health, LogId, Membership, Restored, whole_seconds};
+use crds::status::{Health, LogId, Membership, Restored};
+use crds::time::RestoreUpto;
+use crds::time::whole_seconds;
 use crds::{MemberId, TaskStoreBackupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

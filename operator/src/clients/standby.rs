@@ -2,7 +2,7 @@
 
 use crds::split::{Ownership, STATUS_ITEMS_MAX, Split, SplitPhase};
 use crds::standby::{Promote, StandbyPosition};
-use crds::status::whole_seconds;
+use crds::time::whole_seconds;
 use taskstore_wire::v1;
 
 use crate::world::standby::{

@@ -3,8 +3,9 @@
 
 use crds::destination::Lineage;
 use crds::names::annotation;
-use crds::restore::RestoreUpto;
-use crds::status::{Drill, DrillOutcome, LogId, Restored, whole_seconds};
+use crds::status::{Drill, DrillOutcome, LogId, Restored};
+use crds::time::RestoreUpto;
+use crds::time::whole_seconds;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crds::cluster::SecretName;
+use crds::destination::SecretName;
 use crds::destination::{Destination, VOLUME_DIR};
 use crds::names::{BACKUP_FOLDER_VOLUME, BACKUP_KEYS_VOLUME, BACKUP_VOLUME, label};
 use k8s_openapi::api::core::v1::PodSpec;

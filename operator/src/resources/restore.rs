@@ -1,8 +1,8 @@
 //! Renders the JSON argument that specifies what a member or a restore test restores.
 
 use crds::destination::{Destination, Lineage};
-use crds::restore::RestoreUpto;
 use crds::standby::FollowSource;
+use crds::time::RestoreUpto;
 use serde_json::{Value, json};
 
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
@@ -61,7 +61,7 @@ fn with_bucket(from: &Destination, mut more: Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crds::cluster::SecretName;
+    use crds::destination::SecretName;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     use super::*;

@@ -4,7 +4,7 @@
 use crds::TaskStoreCluster;
 use crds::destination::{Destination, Lineage};
 use crds::names::{self, annotation, label};
-use crds::restore::RestoreUpto;
+use crds::time::RestoreUpto;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;

@@ -7,7 +7,8 @@ use crds::MemberId;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::Keep;
 use crds::predecessor::Predecessor;
-use crds::status::{Drill, DrillOutcome, whole_seconds};
+use crds::status::{Drill, DrillOutcome};
+use crds::time::whole_seconds;
 use jiff::Timestamp;
 
 use super::object::Lifecycle;

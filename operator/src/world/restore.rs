@@ -1,8 +1,9 @@
 //! Restores into a new cluster, and in-place restores.
 
 use crds::destination::Lineage;
-use crds::restore::{BucketSource, RestoreUpto, TaskStoreRestoreSpec};
+use crds::restore::{BucketSource, TaskStoreRestoreSpec};
 use crds::standby::FollowSource;
+use crds::time::RestoreUpto;
 use crds::{TaskStoreCluster, TaskStoreRestoreStatus};
 use jiff::Timestamp;
 

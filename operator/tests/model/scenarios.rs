@@ -350,7 +350,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         ["credentials", secret] => {
             let name = (*secret).to_owned();
             world.back_up(|policy| {
-                policy.destination.credentials = Some(crds::cluster::SecretName { name });
+                policy.destination.credentials = Some(crds::destination::SecretName { name });
             });
         }
         ["schedule", fields @ ..] => {

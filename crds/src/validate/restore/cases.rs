@@ -262,7 +262,7 @@ fn case(
     verdict: Verdict,
 ) -> Case {
     let new = json!({
-        "apiVersion": format!("{}/{}", crate::GROUP, crate::VERSION),
+        "apiVersion": format!("{}/{}", crate::names::GROUP, crate::names::VERSION),
         "kind": "TaskStoreRestore",
         "metadata": {"name": "case"},
         "spec": {"source": source, "upto": upto, "cluster": cluster},

@@ -3,7 +3,6 @@
 use super::check_entry;
 use crate::recorded::{self, lineage};
 use backup::log::segment::{Head, decode, encode};
-use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::Entry;
 
@@ -13,7 +12,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             identity: lineage(),
             previous: Some([7; 32]),
             after: Position::default(),
-            last: position(entries.last().unwrap().log_id),
+            last: Position::of(entries.last().unwrap().log_id),
             entries: entries.len() as u64,
             wall_time_ms: 1,
         };

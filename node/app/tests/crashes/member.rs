@@ -21,7 +21,6 @@ use state::testing::name;
 use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
-use storage::shared_state::position;
 use storage::snapshot::{Cleanup, Export, Position, SnapshotHandle, SnapshotReceiver};
 use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
 
@@ -239,7 +238,7 @@ impl Driver {
 
     /// Takes a snapshot as the service does. An error leaves everything as it was.
     pub async fn cut(&mut self) -> io::Result<()> {
-        let cut = position(self.applied().expect("something to cut"));
+        let cut = Position::of(self.applied().expect("something to cut"));
         let before = self.disk.store.snapshots().positions();
         let two = [cut].into_iter().chain(before.first().copied()).collect();
         let (log, store) = (self.disk.log.clone(), self.disk.store.clone());
@@ -264,7 +263,7 @@ impl Driver {
             now_ms: u64::MAX,
             is_short_of_space: true,
         };
-        let mut two = vec![position(self.applied().unwrap())];
+        let mut two = vec![Position::of(self.applied().unwrap())];
         two.extend(before.iter().find(|kept| **kept != two[0]));
         // The removal of the older one is not synced, so it may return.
         self.expected.lock().unwrap().snapshots = vec![before, vec![two[0]], two];

@@ -17,6 +17,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::error::Error;
+use crate::error::classify::Redirect;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Idle timeout while reading a response.
@@ -95,17 +96,6 @@ impl HttpService for NoRedirects {
         }
         Ok(response)
     }
-}
-
-/// A redirect to the bucket's real location.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Redirect {
-    #[error("the bucket is in {0}")]
-    Region(String),
-    #[error("it redirects to {0}")]
-    Host(String),
-    #[error("the object store redirects to an unnamed location")]
-    Unknown,
 }
 
 impl Redirect {

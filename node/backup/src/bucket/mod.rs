@@ -1,7 +1,6 @@
 //! A bucket and prefix, with the few operations that backups need. Each operation is limited in size and time, and its
 //! errors include the object's full name.
 
-pub(crate) mod classify;
 mod connect;
 pub mod credentials;
 pub mod destination;
@@ -19,8 +18,8 @@ use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use tokio::time::sleep;
 
-use self::classify::ErrorClass;
 use crate::encryption::keys::{Key, Keys};
+use crate::error::classify::{self, ErrorClass};
 use crate::error::{Access, Error};
 use limits::BACKUPS_LISTED_MAX;
 use storage::background::blocking;

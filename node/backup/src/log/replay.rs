@@ -15,7 +15,6 @@ use limits::{
     BACKUP_SEGMENTS_KNOWN_MAX,
 };
 use storage::codec::ENTRY_HEAD_BYTES;
-use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::{Entry, wall_time_ms_of};
 
@@ -101,7 +100,7 @@ async fn replay_by(
         };
         ours(segment.head.after)?;
         for entry in segment.entries {
-            let at = position(entry.log_id);
+            let at = Position::of(entry.log_id);
             ours(at)?;
             if at.index <= reached.last.index {
                 continue;
@@ -275,7 +274,7 @@ impl<'a> Cursor<'a> {
                 segment => segment?,
             };
             let mut entries = segment.entries.iter();
-            let holds = entries.any(|entry| position(entry.log_id) == before.last);
+            let holds = entries.any(|entry| Position::of(entry.log_id) == before.last);
             if holds && segment.head.last.index > before.last.index {
                 return Ok(Some(segment));
             }
@@ -347,7 +346,7 @@ mod tests {
         let reading = async |after: u64| {
             let after = match after {
                 0 => nothing,
-                after => position(log.entries[after as usize - 1].log_id),
+                after => Position::of(log.entries[after as usize - 1].log_id),
             };
             let mut read = Vec::new();
             let each = |_, entry| {

@@ -11,7 +11,6 @@ use crate::error::Error;
 use limits::{BACKUP_SEGMENT_BYTES_MAX, BACKUP_SEGMENT_HEAD_BYTES_MAX};
 use storage::codec::{get_entry, put_entry};
 use storage::identity::Lineage;
-use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::Entry;
 
@@ -136,7 +135,7 @@ fn decode_entries(mut from: Bytes, head: &Head, object: &str) -> Result<Vec<Entr
     let mut before = head.after;
     while !from.is_empty() {
         let entry = get_entry(&mut from).map_err(|error| damaged(error.to_string()))?;
-        let at = position(entry.log_id);
+        let at = Position::of(entry.log_id);
         if Some(at.index) != before.index.checked_add(1) || at.term < before.term {
             return Err(damaged(format!("entry {at:?} follows {before:?}")));
         }

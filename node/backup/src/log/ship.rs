@@ -10,7 +10,6 @@ use crate::error::{Access, Error};
 use crate::layout::Archive;
 use limits::{BACKUP_KEY_ID_CHARS_MAX, BACKUP_SEGMENT_BYTES, BACKUP_SEGMENT_BYTES_MAX};
 use storage::background::blocking;
-use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::{Entry, wall_time_ms_of};
 
@@ -125,7 +124,7 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         identity: archive.lineage.clone(),
         previous: end.hash,
         after: end.last,
-        last: position(last.log_id),
+        last: Position::of(last.log_id),
         entries: entries.len() as u64,
         wall_time_ms: end.wall_time_ms,
     };
@@ -146,7 +145,7 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         // a different segment that ends there, two chains have merged.
         let mut both = entries.iter().zip(&other.entries);
         if let Some((own, _)) = both.find(|(own, theirs)| own != theirs) {
-            return Err(diverged(archive, position(own.log_id)));
+            return Err(diverged(archive, Position::of(own.log_id)));
         }
         return match other.head.after == end.last {
             true => Ok(Step::Shipped(End::of_segment(&other))),

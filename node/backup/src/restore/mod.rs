@@ -34,7 +34,6 @@ use storage::log::end_process;
 use storage::rewrite::payloads::{Payloads, ReadEntries};
 use storage::rewrite::replay::Replay;
 use storage::rewrite::{RecoveredState, Successor, rewrite};
-use storage::shared_state::position;
 use storage::snapshot::{Position, SnapshotHandle};
 use storage::types::Entry;
 use storage::version::{bounds, feature_level_known};
@@ -150,7 +149,7 @@ pub async fn restore(
         check_no_gap(&archive, &manifest, source.upto, &reached).await?;
     }
     let (mut state, last, payloads) = state.finish(log_reader(archive, segments));
-    let last = last.filter(|last| position(*last) == reached.last);
+    let last = last.filter(|last| Position::of(*last) == reached.last);
     let elsewhere = || Error::damaged(&object, "its snapshot ends at a different log entry");
     let last = last.ok_or_else(elsewhere)?;
     let facts = RestoreSummary {

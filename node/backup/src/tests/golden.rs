@@ -14,7 +14,6 @@ use crate::log::segment::{Head, decode, encode};
 use crate::manifest::{Encryption, Manifest, ManifestRef};
 use crate::write::BackupSpec;
 use state::testing::START_MS;
-use storage::shared_state::position;
 use storage::snapshot::Position;
 
 const GOLDEN: &str = include_str!("manifest.json");
@@ -138,7 +137,7 @@ fn a_segment_keeps_its_golden_bytes_and_any_change_is_detected() {
         identity: lineage(),
         previous: Some([7; 32]),
         after: Position { term: 0, index: 0 },
-        last: position(log.entries[1].log_id),
+        last: Position::of(log.entries[1].log_id),
         entries: 2,
         wall_time_ms: START_MS,
     };

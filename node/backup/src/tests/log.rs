@@ -19,7 +19,6 @@ use crate::log::chain::{ChainBackup, Tail, resume, start, tail};
 use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
 use crate::log::ship::{End, Step, end, first_indexes, round, step};
 use crate::retention::RetentionPolicy;
-use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::Entry;
 
@@ -62,7 +61,7 @@ async fn replayed(bucket: &Bucket, after: Position, upto: RecoveryTarget) -> Vec
 }
 
 fn at(log: &Log, index: u64) -> Position {
-    position(log.entries[index as usize - 1].log_id)
+    Position::of(log.entries[index as usize - 1].log_id)
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 
 use object_store::Error as Store;
 
-use crate::bucket::classify::{ErrorClass, classify, shortened};
+use crate::error::classify::{ErrorClass, classify, shortened};
 use crate::error::{Access, Error};
 use limits::BACKUP_REASON_CHARS_MAX;
 

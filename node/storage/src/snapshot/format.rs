@@ -20,6 +20,7 @@ use serde_bytes::Bytes;
 
 use crate::files::{bail_corrupt, corrupt};
 use crate::identity::Lineage;
+use crate::types::LogId;
 use state::format::{Row, RowCounts};
 use state::model::Meta;
 
@@ -47,6 +48,13 @@ pub struct Position {
 }
 
 impl Position {
+    pub fn of(log_id: LogId) -> Position {
+        Position {
+            term: log_id.committed_leader_id().term,
+            index: log_id.index(),
+        }
+    }
+
     /// Parses the position in a snapshot's file name.
     pub fn parse(text: &str) -> Option<Position> {
         let (term, index) = text.split_once('-')?;

@@ -12,7 +12,6 @@ use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
 use crate::files::bail_corrupt;
 use crate::identity::Lineage;
-use crate::shared_state::position;
 use crate::types::{LogId, StoredMembership};
 use state::State;
 use state::format::Tables;
@@ -32,7 +31,7 @@ impl Frozen {
         let mut membership = Vec::new();
         put_stored_membership(members, &mut membership);
         Frozen {
-            position: position(last),
+            position: Position::of(last),
             membership,
             tables: state.tables().clone(),
         }

@@ -4,7 +4,7 @@
 use crds::BackupPolicy;
 use crds::destination::Lineage;
 use crds::predecessor::{Predecessor, PredecessorSearch};
-use crds::status::whole_seconds;
+use crds::time::whole_seconds;
 use jiff::{SignedDuration, Timestamp};
 use taskstore_proto::level::Feature;
 

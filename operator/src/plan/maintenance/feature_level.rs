@@ -1,7 +1,8 @@
 //! Finalizes an upgrade: raises the store's feature level once every member supports a higher one. This locks out older
 //! images for good, so it waits for `spec.featureLevel` or for a week, and while an image change is pending.
 
-use crds::status::{Upgrade, whole_seconds};
+use crds::status::Upgrade;
+use crds::time::whole_seconds;
 use jiff::SignedDuration;
 use taskstore_proto::level::Level;
 

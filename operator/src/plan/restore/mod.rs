@@ -18,8 +18,8 @@ mod standby;
 
 use crds::MemberId;
 use crds::job::{Job, RestoreStep, RestoreTarget};
-use crds::restore::RestoreUpto;
 use crds::status::Restored;
+use crds::time::RestoreUpto;
 use jiff::SignedDuration;
 
 use self::first_member::record;

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use crds::cluster::VolumePolicy;
 use crds::destination::{Destination, Lineage};
 use crds::predecessor::WhenRecreated;
-use crds::restore::{BucketSource, RestoreUpto};
+use crds::restore::BucketSource;
 use crds::status::{LogId, Membership, OperationKind, Restored};
+use crds::time::RestoreUpto;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::world::{Observed, Restore, RestoreProgress, RestoreRequest, StartMode};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crds::split::{Ownership, Split, SplitPhase};
 use crds::standby::{FollowSource, Promote, StandbyPosition};
-use crds::status::whole_seconds;
+use crds::time::whole_seconds;
 use crds::{MemberId, TaskStoreCluster};
 use operator::resources::pod::member_container;
 use operator::world::standby::{

@@ -2,7 +2,8 @@
 
 use crds::conditions::truncate_message;
 use crds::job::{InPlaceStep, Job};
-use crds::restore::{RestorePhase, RestoreUpto};
+use crds::restore::RestorePhase;
+use crds::time::RestoreUpto;
 use crds::{MemberId, TaskStoreRestoreStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

@@ -11,7 +11,6 @@ use object_store::Error as Store;
 use quick_xml::escape::unescape;
 use serde::Deserialize;
 
-use crate::bucket::http::Redirect;
 use crate::error::Access;
 use limits::BACKUP_REASON_CHARS_MAX;
 
@@ -103,6 +102,17 @@ const MACHINE_IDENTITY: [&str; 4] = [
 ];
 /// The address range of the AWS container credentials endpoints.
 const POD_IDENTITY: &str = "://169.254.170.";
+
+/// A redirect to the bucket's real location.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Redirect {
+    #[error("the bucket is in {0}")]
+    Region(String),
+    #[error("it redirects to {0}")]
+    Host(String),
+    #[error("the object store redirects to an unnamed location")]
+    Unknown,
+}
 
 /// Returns the error's class and a one-line reason.
 pub fn classify(access: Access, error: &Store) -> (ErrorClass, String) {
