@@ -69,8 +69,8 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
         Some(home) => home,
         None => {
             if !config.standalone {
-                member.enter(Phase::Blank);
-                member.format_requested().await;
+                member.health.enter(Phase::Blank);
+                member.bootstrap.format_requested().await;
             }
             let (volume, identity) = (volume.clone(), identity.clone());
             let geometry = Geometry::for_budget(config.log_budget_bytes);

@@ -24,7 +24,7 @@ pub async fn run(member: &Arc<Member>) -> anyhow::Result<()> {
 
 /// Publishes the result as the member's phase.
 pub fn report(member: &Member, inspected: Result<Phase, StartError>) -> anyhow::Result<()> {
-    member.enter(inspected.or_else(disk::phase_of)?);
+    member.health.enter(inspected.or_else(disk::phase_of)?);
     Ok(())
 }
 
@@ -47,7 +47,7 @@ pub async fn inspect_volume(member: &Member, volume: &Arc<Volume>) -> Result<Pha
             return Err(StartError::Damaged(reason));
         }
     };
-    member.note_inspected(Inspected {
+    member.bootstrap.note_inspected(Inspected {
         raft,
         is_initialized: stamp.is_initialized,
         stamped: difference.is_some().then_some(stamp.identity),

@@ -127,7 +127,7 @@ async fn run_lifecycle(
     let opened = match opened {
         Opened::Ready(opened) => *opened,
         Opened::Idle(phase) => {
-            member.enter(phase);
+            member.health.enter(phase);
             shutdown.requested.cancelled().await;
             return Ok(());
         }
@@ -143,7 +143,7 @@ async fn run_lifecycle(
     let peers = Peers::new(me, member.tls.clone(), options);
     let stamp = opened.home.stamp();
     member.set_fenced(stamp.is_fenced);
-    let (timings, fenced) = (member.config.raft, member.watch_fenced());
+    let (timings, fenced) = (member.config.raft, member.health.watch_fenced());
     let log_events = peers.events();
     let consensus = tokio::select! {
         started = engine::start(&peers, timings, opened.log, opened.store.clone(), fenced) => {
@@ -155,7 +155,7 @@ async fn run_lifecycle(
         consensus.clone(),
         opened.store.clone(),
         peers.clone(),
-        member.watch_own(),
+        member.health.watch_own(),
         metrics.clone(),
         member.pool.clone(),
         member.buffers.long_polls,
@@ -178,7 +178,7 @@ async fn run_lifecycle(
         peers.clone(),
         &consensus,
         opened.store.clone(),
-        move || facts_of.report(),
+        move || facts_of.health.report(),
         Arc::new(ForwardedHandler(service.clone())),
         peers_token.clone(),
     );
@@ -198,7 +198,7 @@ async fn run_lifecycle(
     if !is_new_store {
         member.open(&running);
     }
-    member.enter(if running.initialized() {
+    member.health.enter(if running.initialized() {
         Phase::Recovering
     } else {
         Phase::Empty
@@ -223,8 +223,8 @@ async fn run_lifecycle(
     tokio::select! {
         () = shutdown.requested.cancelled() => {}
         () = removal::removed(consensus.clone(), member_id) => {
-            member.enter(Phase::Removed);
-            member.set_ready(false);
+            member.health.enter(Phase::Removed);
+            member.health.set_caught_up(false);
             if let Err(error) = opened.home.mark_removed() {
                 fatal("cannot record the removal", error);
             }
@@ -242,9 +242,9 @@ async fn run_lifecycle(
     catch_up.abort();
     fence.abort();
     lagging_leader.abort();
-    if member.phase() != Phase::Removed {
+    if member.health.phase() != Phase::Removed {
         service.gate().stop();
-        member.enter(Phase::Stopping);
+        member.health.enter(Phase::Stopping);
         step_down(member, &running, shutdown).await;
     }
     service.gate().close();
@@ -254,7 +254,7 @@ async fn run_lifecycle(
     member.shipping.stop();
     peers_token.cancel();
     // The operator and the kubelet still send requests to a removed member.
-    if member.phase() != Phase::Removed {
+    if member.health.phase() != Phase::Removed {
         serving.cancel();
     }
     consensus.shutdown().await;
@@ -262,7 +262,7 @@ async fn run_lifecycle(
     if let Err(error) = host::thread::spawn_blocking(move || log.close()).await {
         fatal("cannot close the log", error);
     }
-    if member.phase() == Phase::Removed {
+    if member.health.phase() == Phase::Removed {
         shutdown.requested.cancelled().await;
     }
     Ok(())
@@ -298,7 +298,7 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
             return;
         }
     }
-    member.enter(Phase::Recovering);
+    member.health.enter(Phase::Recovering);
     if running.consensus.recovered().await {
         if is_new_store {
             running.wait_for_initial_level(&member.config).await;
@@ -319,8 +319,8 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
             }
             member.open(&running);
         }
-        member.set_ready(true);
-        member.enter(Phase::Serving);
+        member.health.set_caught_up(true);
+        member.health.enter(Phase::Serving);
     }
 }
 

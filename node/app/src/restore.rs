@@ -64,18 +64,18 @@ async fn restore_and_inspect(
     let volume = &disk::open_volume(member).await?;
     let mut backoff = BACKOFF_MIN;
     while disk::stamped(volume).await?.is_none() {
-        member.enter(Phase::Blank);
+        member.health.enter(Phase::Blank);
         let log = Geometry::for_budget(member.config.log_budget_bytes);
         let successor = disk::successor(&member.config, log);
         let filled = match request.follows {
             true => {
-                let report = |status| member.note_restore(status);
+                let report = |status| member.restore.set_status(status);
                 standby::fill(
                     volume,
                     successor,
                     request,
                     member.config.log_budget_bytes,
-                    member.watch_promotion(),
+                    member.restore.watch_promotion(),
                     report,
                 )
                 .await
@@ -91,11 +91,11 @@ async fn restore_and_inspect(
             Error::Outlived { highest, .. } => (*highest).into(),
             _ => 0,
         };
-        member.note_restore(v1::RestoreStatus {
+        member.restore.set_status(v1::RestoreStatus {
             problem: error.to_string(),
             refused: is_permanent,
             outlived_by,
-            standby: member.restore_status().and_then(|status| status.standby),
+            standby: member.restore.status().and_then(|status| status.standby),
             ..v1::RestoreStatus::default()
         });
         if is_permanent {
@@ -107,7 +107,7 @@ async fn restore_and_inspect(
     standby::remove_files(volume)?;
     let receipt = read_receipt(&restore_dir(volume))?;
     let phase = inspect::inspect_volume(member, volume).await?;
-    member.note_restore(v1::RestoreStatus {
+    member.restore.set_status(v1::RestoreStatus {
         facts: receipt.map(facts_message),
         ..v1::RestoreStatus::default()
     });
@@ -126,7 +126,7 @@ async fn fill_with_progress(
     let report = async {
         loop {
             let now = progress.borrow_and_update().clone();
-            member.note_restore(v1::RestoreStatus {
+            member.restore.set_status(v1::RestoreStatus {
                 bytes_done: now.bytes_done,
                 bytes_total: now.bytes_total,
                 ..v1::RestoreStatus::default()

@@ -17,7 +17,7 @@ pub struct Changes {
     own: watch::Receiver<MemberReport>,
     fenced: watch::Receiver<bool>,
     restore: watch::Receiver<Option<v1::RestoreStatus>>,
-    takeover: watch::Receiver<String>,
+    takeover: watch::Receiver<()>,
     /// `None` until Raft runs. The start of Raft is a change of phase, so it is noticed.
     metrics: Option<MetricsWatch>,
     leader: Option<watch::Receiver<Option<MemberId>>>,
@@ -26,11 +26,11 @@ pub struct Changes {
 impl Changes {
     pub fn of(member: Arc<Member>) -> Changes {
         Changes {
-            phase: member.phase.subscribe(),
-            own: member.own.subscribe(),
-            fenced: member.fenced.subscribe(),
-            restore: member.restore.subscribe(),
-            takeover: member.takeover_problem.subscribe(),
+            phase: member.health.watch_phase(),
+            own: member.health.watch_own(),
+            fenced: member.health.watch_fenced(),
+            restore: member.restore.watch_status(),
+            takeover: member.takeover.changed.subscribe(),
             member,
             metrics: None,
             leader: None,

@@ -26,7 +26,7 @@ impl Member {
             ServingState::Sealed => "sealed".into(),
             ServingState::Fenced => "fenced".into(),
             ServingState::AwaitsCheck => "awaiting the successor check".into(),
-            _ => self.phase_name(),
+            _ => self.health.phase().name(),
         };
         Readiness::NotReady(format!("the member is {state}"))
     }
@@ -35,7 +35,7 @@ impl Member {
     fn service(&self) -> Result<&Service, Error> {
         let not_open = || Error::Unavailable {
             cause: UnavailableCause::NotReady,
-            reason: format!("the member is {}", self.phase_name()),
+            reason: format!("the member is {}", self.health.phase().name()),
             retry_after_ms: STARTING_RETRY_MS,
         };
         self.open.get().map(AsRef::as_ref).ok_or_else(not_open)
@@ -70,9 +70,9 @@ impl Backend for Member {
         match self.running.get() {
             Some(running) => running.service.facts(),
             None => Facts {
-                is_fenced: *self.fenced.borrow(),
-                is_ready: self.own.borrow().ready,
-                is_stopping: self.phase() == Phase::Stopping,
+                is_fenced: self.health.is_fenced(),
+                is_ready: self.health.watch_own().borrow().ready,
+                is_stopping: self.health.phase() == Phase::Stopping,
                 ..Facts::default()
             },
         }

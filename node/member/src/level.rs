@@ -115,7 +115,7 @@ impl Running {
     /// Waits until a new store has the initial access rules that this member was given. No client is served before
     /// then.
     pub async fn wait_for_initial_access(&self, member: &Member) {
-        while let Some(wanted) = member.initial_access() {
+        while let Some(wanted) = member.bootstrap.initial_access() {
             let found = self.state.read(|state| state.access().cloned());
             let is_there = match (&found, &wanted) {
                 (Some(found), Some(wanted)) => found.access == wanted.access,

@@ -19,7 +19,7 @@ pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
             Ok(disk) => {
                 let has_space = store.read(|state| disk.has_space_for(state));
                 let is_stuck = disk.is_high() && log.budget().is_stuck();
-                member.note_disk(disk, is_stuck || !has_space);
+                member.health.note_disk(disk, is_stuck || !has_space);
             }
             Err(error) => tracing::warn!(%error, "cannot read free disk space"),
         }

@@ -13,7 +13,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Keeps this member from leading while it is fenced. Runs until it is aborted.
 pub async fn run(member: Arc<Member>, running: Arc<Running>) {
-    let mut fenced = member.watch_fenced();
+    let mut fenced = member.health.watch_fenced();
     let mut role = running.consensus.watch_role();
     let mut has_warned = false;
     loop {

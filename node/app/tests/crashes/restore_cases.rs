@@ -402,7 +402,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         let member = rig.member(config.clone());
         let order = config.restore.clone().unwrap();
         app::restore::run(&member, &order).await.unwrap();
-        (member.phase(), member.status())
+        (member.health.phase(), member.status())
     };
     let (phase, status) = run(&config).await;
     let reported = status.restore.unwrap();
@@ -447,5 +447,5 @@ async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
         "{}",
         reported.problem
     );
-    assert_eq!(member.phase(), Phase::Blank);
+    assert_eq!(member.health.phase(), Phase::Blank);
 }

@@ -265,7 +265,7 @@ async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
     assert_eq!(Tree::of(test.root()).id(), before, "nothing has changed");
     for _ in 0..2 {
         let taken = takes(NEW_MEMBER).await;
-        assert_eq!(taken.phase(), Phase::Recovering);
+        assert_eq!(taken.health.phase(), Phase::Recovering);
         assert_eq!(taken.status().stamped, None);
     }
     let mut member = rig.start_with(elsewhere(NEW_MEMBER)).await.unwrap();

@@ -37,7 +37,7 @@ impl Rig {
         let member = self.member(config);
         let done = rewrite::run(&member, Some(from)).await;
         done.map_err(|error| format!("{error:#}"))?;
-        match member.phase() {
+        match member.health.phase() {
             Phase::Recovering => Ok(member),
             refused => Err(format!("{refused:?}")),
         }

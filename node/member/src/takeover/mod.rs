@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use taskstore_proto::v1;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub use self::permission::TakeoverError;
@@ -35,6 +36,16 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 const RENEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this much silence the leader logs a tick, so that a standby can tell an idle primary from a dead one.
 const HEARTBEAT_MS: u64 = 30_000;
+
+#[derive(Default)]
+pub(super) struct Takeover {
+    /// Why the last look for a successor failed. Empty if it succeeded.
+    problem: watch::Sender<String>,
+    /// A permission whose withdrawal must still be shipped.
+    withdrawn: watch::Sender<Option<v1::BackupDestination>>,
+    /// Signals that the problem or the clearance may have changed.
+    pub changed: watch::Sender<()>,
+}
 
 /// Runs until the store closes. It is idle unless the store allows takeover.
 pub async fn run(member: Arc<Member>, running: Arc<Running>) {
@@ -62,8 +73,7 @@ async fn renew_clearance(member: &Member, running: &Running) {
             gate.clearance().grant(asked_at);
         }
         if gate.awaits_check() != was_waiting {
-            // Wakes the status stream.
-            member.takeover_problem.send_modify(|_| {});
+            member.takeover.changed.send_replace(());
         }
         sleep(RENEW_INTERVAL).await;
     }
@@ -106,7 +116,7 @@ impl Member {
             successor: row.phase.successor().unwrap_or_default().into(),
             destination: Some(row.destination.0),
             awaits_check: running.service.gate().awaits_check(),
-            problem: self.takeover_problem.borrow().clone(),
+            problem: self.takeover.problem.borrow().clone(),
         })
     }
 }

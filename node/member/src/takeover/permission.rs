@@ -72,7 +72,7 @@ impl Member {
         }
         running.commit_takeover(wanted).await?;
         if withdrawn.is_some() {
-            self.withdrawn_takeover.send_replace(withdrawn);
+            self.takeover.withdrawn.send_replace(withdrawn);
         }
         Ok(())
     }
@@ -144,9 +144,9 @@ impl Running {
 }
 
 pub async fn ship_withdrawals(member: &Member, running: &Arc<Running>) {
-    let mut withdrawals = member.withdrawn_takeover.subscribe();
+    let mut withdrawals = member.takeover.withdrawn.subscribe();
     while withdrawals.wait_for(Option::is_some).await.is_ok() {
-        let Some(destination) = member.withdrawn_takeover.send_replace(None) else {
+        let Some(destination) = member.takeover.withdrawn.send_replace(None) else {
             continue;
         };
         let shipped = timeout(SHIP_TIMEOUT, ship_withdrawal(member, running, &destination));

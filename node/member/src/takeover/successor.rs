@@ -35,8 +35,8 @@ pub async fn watch(member: &Member, running: &Running) {
             _ => Ok(()),
         };
         let problem = result.err().map(|it| it.to_string()).unwrap_or_default();
-        // This also wakes the status stream, because the clearance may have changed.
-        let before = member.takeover_problem.send_replace(problem.clone());
+        let before = member.takeover.problem.send_replace(problem.clone());
+        member.takeover.changed.send_replace(());
         if !problem.is_empty() && problem != before {
             tracing::warn!(problem, "cannot check for a successor");
         }

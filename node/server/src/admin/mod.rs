@@ -315,7 +315,7 @@ impl Admin for AdminService {
 impl AdminService {
     fn running(&self) -> Result<Arc<Running>, Status> {
         self.member.running().ok_or_else(|| {
-            let phase = self.member.phase_name();
+            let phase = self.member.health.phase().name();
             Status::failed_precondition(format!("Raft is not running: the member is {phase}"))
         })
     }

@@ -1,12 +1,19 @@
-//! A standby's promotion request and metrics.
+//! The progress of a restore or a standby, and the request to promote the standby.
 
-use taskstore_proto::v1::{PromoteRequest, StandbyBlocker};
+use taskstore_proto::v1::{PromoteRequest, RestoreStatus, StandbyBlocker};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::Member;
 use super::running::AdminError;
 use service::clock::now_ms;
 use service::metrics::Metrics;
+
+pub struct Restore {
+    status: watch::Sender<Option<RestoreStatus>>,
+    promotion: watch::Sender<PromoteRequest>,
+    started_at: Instant,
+}
 
 impl Member {
     /// Records the request, unless the same or a stronger promotion was requested before.
@@ -15,7 +22,7 @@ impl Member {
         if !restore.is_some_and(|restore| restore.follows) {
             return Err(AdminError::Rejected("this member is not a standby".into()));
         }
-        self.promotion.send_if_modified(|before| {
+        self.restore.promotion.send_if_modified(|before| {
             let is_stronger = request.promotion() > before.promotion();
             if is_stronger {
                 *before = request;
@@ -24,13 +31,35 @@ impl Member {
         });
         Ok(())
     }
+}
+
+impl Restore {
+    pub(super) fn new() -> Restore {
+        Restore {
+            status: watch::Sender::default(),
+            promotion: watch::Sender::default(),
+            started_at: Instant::now(),
+        }
+    }
+
+    pub fn status(&self) -> Option<RestoreStatus> {
+        self.status.borrow().clone()
+    }
+
+    pub fn set_status(&self, status: RestoreStatus) {
+        self.status.send_replace(Some(status));
+    }
+
+    pub(super) fn watch_status(&self) -> watch::Receiver<Option<RestoreStatus>> {
+        self.status.subscribe()
+    }
 
     pub fn watch_promotion(&self) -> watch::Receiver<PromoteRequest> {
         self.promotion.subscribe()
     }
 
     pub(super) fn set_standby_gauges(&self, metrics: &Metrics) {
-        let standby = self.restore_status().and_then(|restore| restore.standby);
+        let standby = self.status().and_then(|restore| restore.standby);
         let lag_ms = standby.as_ref().map_or(0, |standby| match standby.log_id {
             Some(_) => now_ms().saturating_sub(standby.wall_time_ms),
             None => self.started_at.elapsed().as_millis() as u64,

@@ -1,26 +1,23 @@
-//! Ships the log to a bucket: a new segment every few seconds, or as soon as one is full. Any member can ship, even
-//! several at once. The request does not survive a restart.
+//! The loop that ships the log: it continues the bucket's chain of segments, or starts a new one with a backup.
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use taskstore_proto::v1::LogShipped;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use tokio_util::task::AbortOnDropHandle;
 
-use super::backups::{Backups, Target};
-use super::log_id;
-use super::running::Running;
+use super::ShippingSpec;
+use crate::backups::Backups;
+use crate::log_id;
+use crate::running::Running;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::log::chain::{self, ChainBackup, Tail};
 use backup::log::ship::{End, Source, Step, diverged, round};
-use backup::standby::liveness::{HEARTBEAT_INTERVAL, beat};
-use backup::standby::markers::Successors;
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::LogHold;
@@ -43,90 +40,6 @@ const ABANDON_CHAIN_AFTER: Duration = Duration::from_mins(2);
 /// An idle store's log reaches back for weeks, so the search for the newest segment starts this near to its end.
 const NEAR_ENTRIES: u64 = 256;
 
-#[derive(Debug, Clone, PartialEq)]
-pub struct ShippingSpec {
-    pub target: Target,
-    /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
-    pub bytes_per_second_max: u64,
-    pub has_heartbeat: bool,
-}
-
-impl ShippingSpec {
-    pub fn unthrottled(target: Target) -> ShippingSpec {
-        ShippingSpec {
-            target,
-            bytes_per_second_max: 0,
-            has_heartbeat: false,
-        }
-    }
-}
-
-/// The shipping job of a member, if it has one.
-#[derive(Default)]
-pub struct Shipping(Mutex<Option<Job>>);
-
-struct Job {
-    spec: ShippingSpec,
-    shipped: watch::Receiver<LogShipped>,
-    /// The job ends when this is dropped.
-    _work: AbortOnDropHandle<()>,
-}
-
-impl Shipping {
-    /// Starts shipping, or stops it for `None`. Repeating the current request only returns its progress.
-    pub fn configure(
-        &self,
-        running: Arc<Running>,
-        backups: &Backups,
-        spec: Option<ShippingSpec>,
-    ) -> Option<watch::Receiver<LogShipped>> {
-        let mut job = self.job();
-        if let (Some(job), Some(spec)) = (&*job, &spec)
-            && job.spec == *spec
-        {
-            return Some(job.shipped.clone());
-        }
-        *job = None;
-        let spec = spec?;
-        let (sender, shipped) = watch::channel(LogShipped {
-            starting: true,
-            ..LogShipped::default()
-        });
-        let shipper = Shipper {
-            running,
-            backups: backups.clone(),
-            spec: spec.clone(),
-            shipped: sender,
-            took_snapshot: AtomicBool::default(),
-        };
-        *job = Some(Job {
-            spec,
-            shipped: shipped.clone(),
-            _work: AbortOnDropHandle::new(tokio::spawn(shipper.run())),
-        });
-        Some(shipped)
-    }
-
-    /// The progress, or `None` if this member is not shipping.
-    pub fn shipped(&self) -> Option<LogShipped> {
-        self.job().as_ref().map(|job| job.shipped.borrow().clone())
-    }
-
-    /// The last index that the bucket is known to have, or 0.
-    pub fn shipped_index(&self) -> u64 {
-        let last = self.shipped().and_then(|it| it.shipped_to);
-        last.map_or(0, |last| last.index)
-    }
-
-    pub fn stop(&self) {
-        *self.job() = None;
-    }
-
-    fn job(&self) -> MutexGuard<'_, Option<Job>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Ships the entries that this member has applied, as far as its log still has them.
 impl Source for Running {
     async fn committed(&self, from: u64, bytes_max: usize) -> io::Result<Option<Vec<Entry>>> {
@@ -146,7 +59,7 @@ impl Source for Running {
     }
 }
 
-struct Shipper {
+pub(super) struct Shipper {
     running: Arc<Running>,
     backups: Backups,
     spec: ShippingSpec,
@@ -156,33 +69,22 @@ struct Shipper {
 }
 
 impl Shipper {
-    async fn run(self) {
-        tokio::join!(self.keep_shipping(), self.keep_beating());
-    }
-
-    /// Never backs off: a store that misses four heartbeats looks lost.
-    async fn keep_beating(&self) {
-        if !self.spec.has_heartbeat {
-            return;
-        }
-        let (identity, mut successors) =
-            (self.running.store_dir.stamp().identity, Successors::new());
-        loop {
-            let next = Instant::now() + HEARTBEAT_INTERVAL;
-            let beat =
-                async { beat(&self.spec.target.archive(&identity).await?, &mut successors).await };
-            match tokio::time::timeout_at(next, beat).await {
-                Ok(Ok(successor)) => {
-                    self.publish(|it| it.successor = successor.unwrap_or_default())
-                }
-                Ok(Err(error)) => tracing::warn!(%error, "cannot write the heartbeat"),
-                Err(_) => tracing::warn!("writing the heartbeat timed out"),
-            }
-            tokio::time::sleep_until(next).await;
+    pub fn new(
+        running: Arc<Running>,
+        backups: Backups,
+        spec: ShippingSpec,
+        shipped: watch::Sender<LogShipped>,
+    ) -> Shipper {
+        Shipper {
+            running,
+            backups,
+            spec,
+            shipped,
+            took_snapshot: AtomicBool::default(),
         }
     }
 
-    async fn keep_shipping(&self) {
+    pub async fn run(self) {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
         hold.retain_after(0);

@@ -1,0 +1,104 @@
+//! Ships the log to a bucket: a new segment every few seconds, or as soon as one is full. Any member can ship, even
+//! several at once. The request does not survive a restart.
+
+mod heartbeat;
+mod shipper;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::future::OptionFuture;
+use taskstore_proto::v1::LogShipped;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::shipper::Shipper;
+use super::backups::{Backups, Target};
+use super::running::Running;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ShippingSpec {
+    pub target: Target,
+    /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
+    pub bytes_per_second_max: u64,
+    pub has_heartbeat: bool,
+}
+
+impl ShippingSpec {
+    pub fn unthrottled(target: Target) -> ShippingSpec {
+        ShippingSpec {
+            target,
+            bytes_per_second_max: 0,
+            has_heartbeat: false,
+        }
+    }
+}
+
+/// The shipping job of a member, if it has one.
+#[derive(Default)]
+pub struct Shipping(Mutex<Option<Job>>);
+
+struct Job {
+    spec: ShippingSpec,
+    shipped: watch::Receiver<LogShipped>,
+    /// The job ends when this is dropped.
+    _work: AbortOnDropHandle<()>,
+}
+
+impl Shipping {
+    /// Starts shipping, or stops it for `None`. Repeating the current request only returns its progress.
+    pub fn configure(
+        &self,
+        running: Arc<Running>,
+        backups: &Backups,
+        spec: Option<ShippingSpec>,
+    ) -> Option<watch::Receiver<LogShipped>> {
+        let mut job = self.job();
+        if let (Some(job), Some(spec)) = (&*job, &spec)
+            && job.spec == *spec
+        {
+            return Some(job.shipped.clone());
+        }
+        *job = None;
+        let spec = spec?;
+        let (sender, shipped) = watch::channel(LogShipped {
+            starting: true,
+            ..LogShipped::default()
+        });
+        let heartbeat = spec.has_heartbeat.then(|| {
+            heartbeat::run(
+                running.store_dir.stamp().identity,
+                spec.target.clone(),
+                sender.clone(),
+            )
+        });
+        let shipper = Shipper::new(running, backups.clone(), spec.clone(), sender);
+        let work = async {
+            tokio::join!(shipper.run(), OptionFuture::from(heartbeat));
+        };
+        *job = Some(Job {
+            spec,
+            shipped: shipped.clone(),
+            _work: AbortOnDropHandle::new(tokio::spawn(work)),
+        });
+        Some(shipped)
+    }
+
+    /// The progress, or `None` if this member is not shipping.
+    pub fn shipped(&self) -> Option<LogShipped> {
+        self.job().as_ref().map(|job| job.shipped.borrow().clone())
+    }
+
+    /// The last index that the bucket is known to have, or 0.
+    pub fn shipped_index(&self) -> u64 {
+        let last = self.shipped().and_then(|it| it.shipped_to);
+        last.map_or(0, |last| last.index)
+    }
+
+    pub fn stop(&self) {
+        *self.job() = None;
+    }
+
+    fn job(&self) -> MutexGuard<'_, Option<Job>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,63 @@
+//! Limits the memory of responses and long polls.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
+use super::Dispatcher;
+use crate::error::{ApiResult, Problem, Reason};
+use crate::net::connection::ConnectionState;
+use service::pool::{Permit, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
+use service::request::Response;
+
+const EVICTED_RETRY_MS: u64 = 1_000;
+
+impl Dispatcher {
+    /// Reserves memory to encode a response. Only that of a read can be rejected.
+    pub(in crate::handlers) fn reserve_response(
+        &self,
+        bytes: usize,
+        is_read: bool,
+    ) -> ApiResult<Option<Permit>> {
+        let copies = RESPONSE_COPIES * bytes;
+        Ok(match bytes {
+            ..=SMALL_RESPONSE_BYTES => None,
+            _ if is_read => Some(self.pool.reserve(None, copies, Priority::Normal)?),
+            _ => Some(self.pool.permit(None).force(copies)),
+        })
+    }
+
+    /// Runs a long poll until it ends or is evicted.
+    pub(super) async fn long_poll(
+        &self,
+        connection: &ConnectionState,
+        may_write: bool,
+        response: impl Future<Output = ApiResult<Response>>,
+    ) -> ApiResult<Response> {
+        let mut slot = connection.begin_long_poll();
+        let client = Some(&connection.client.usage);
+        // Long polls are limited by their number, so that they do not keep other requests out.
+        let _refund = self.pool.permit(client).refund(self.call_bytes);
+        let mut response = pin!(response);
+        let ended = poll_fn(|cx| match response.as_mut().poll(cx) {
+            Poll::Ready(response) => Poll::Ready(Some(response)),
+            Poll::Pending => slot.poll_evicted(cx).map(|()| None),
+        });
+        ended.await.unwrap_or_else(|| {
+            if connection.is_http1() {
+                connection.stop.cancel();
+            }
+            Err(evicted(may_write))
+        })
+    }
+}
+
+/// A claim's tasks are released, but a transaction may have been proposed.
+fn evicted(may_write: bool) -> Problem {
+    let reason = match may_write {
+        true => Reason::OutcomeUnknown,
+        false => Reason::Quota,
+    };
+    let detail = "limit exceeded: the long poll was ended to make room for other requests";
+    Problem::new(reason, detail).retry_after_ms(EVICTED_RETRY_MS)
+}
