@@ -1,6 +1,5 @@
 //! Reports capacity in metrics, in the log and in the member's status.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -9,9 +8,10 @@ use tokio::time::Instant;
 
 use crate::leader::Leader;
 use crate::metrics::Metrics;
-use limits::{NAMESPACES_MEASURED_MAX, PAGE_SIZE_MAX};
+use limits::NAMESPACES_MEASURED_MAX;
 use state::State;
 use state::model::{Evicted, Evictions, Name, Resource};
+use state::query::Survey;
 use storage::shared_state::SharedState;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -60,23 +60,22 @@ impl Reporter {
         }
         self.log_evictions(&leader.state, is_ready);
 
-        let mut namespaces = fullest_first(&leader.state).await;
-        let full: Vec<&str> = namespaces.iter().filter_map(full_message).collect();
+        let measured_max = match leader.consensus.role().is_leader() {
+            true => NAMESPACES_MEASURED_MAX,
+            false => 0,
+        };
+        let survey = survey(&leader.state, measured_max).await;
         let status = v1::CapacityStatus {
-            full_namespaces: full.len() as u32,
-            full_message: full.first().copied().unwrap_or_default().to_owned(),
+            full_namespaces: survey.full_namespaces,
+            full_message: survey
+                .shortage()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             ..status
         };
         self.log_fullness(&status);
-        let mut memory = namespaces.iter().filter_map(|it| it.memory.as_ref());
-        gauges
-            .memory_full
-            .set(memory.any(|it| !it.full_message.is_empty()).into());
-        namespaces.truncate(match leader.consensus.role().is_leader() {
-            true => NAMESPACES_MEASURED_MAX,
-            false => 0,
-        });
-        metrics.set_namespaces(&namespaces);
+        gauges.memory_full.set(survey.is_memory_full.into());
+        metrics.set_namespaces(&leader.state.read(|state| state.fullest_namespaces(&survey)));
         Some(status)
     }
 
@@ -123,26 +122,12 @@ impl Reporter {
 }
 
 /// Reads in pages, because a read blocks apply.
-async fn fullest_first(state: &SharedState) -> Vec<v1::ListedNamespace> {
-    let (mut all, mut next) = state.read(|state| state.list_namespaces(None, "", PAGE_SIZE_MAX));
+async fn survey(state: &SharedState, fullest_max: usize) -> Survey {
+    let mut survey = Survey::of_fullest(fullest_max);
+    let mut next = state.read(|state| state.survey_namespaces(&mut survey, ""));
     while let Some(from) = next {
         tokio::task::yield_now().await;
-        let page = state.read(|state| state.list_namespaces(None, from.as_str(), PAGE_SIZE_MAX));
-        all.extend(page.0);
-        next = page.1;
+        next = state.read(|state| state.survey_namespaces(&mut survey, from.as_str()));
     }
-    all.sort_by_cached_key(|namespace| {
-        let permille = |it: &v1::NamespaceUsage| it.used_bytes * 1_000 / it.limit_bytes.max(1);
-        Reverse(usages(namespace).map(permille).max())
-    });
-    all
-}
-
-fn usages(namespace: &v1::ListedNamespace) -> impl Iterator<Item = &v1::NamespaceUsage> {
-    namespace.memory.iter().chain(&namespace.storage)
-}
-
-fn full_message(namespace: &v1::ListedNamespace) -> Option<&str> {
-    let mut messages = usages(namespace).map(|it| it.full_message.as_str());
-    messages.find(|message| !message.is_empty())
+    survey
 }

@@ -14,6 +14,7 @@ mod selection;
 mod task_view;
 mod tasks;
 
+pub use self::capacity::Survey;
 pub use self::failures::*;
 pub use self::fingerprint::*;
 pub use self::queues::*;

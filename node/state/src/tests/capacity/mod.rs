@@ -4,6 +4,7 @@ mod charges;
 mod eviction;
 mod floods;
 mod rejections;
+mod survey;
 
 use taskstore_proto::v1;
 
