@@ -2,6 +2,7 @@
 //! `_BYTES`, `_CHARS`, `_MS`.
 
 mod buffers;
+pub mod legacy;
 mod memory;
 
 pub use self::buffers::BufferPlan;
@@ -29,23 +30,17 @@ pub const KEY_BYTES_MAX: usize = LIST_RECORDS_PREFIX_BYTES_MAX;
 /// Conditions plus effects in one transaction, and its size. The size also limits the records in one response.
 pub const WRITE_PARTS_MAX: usize = 1_000;
 pub const WRITE_BYTES_MAX: usize = 3 << 20;
-/// Records per store, and the total size of their keys and values.
-pub const RECORDS_MAX: u64 = 2_000_000;
-pub const RECORDS_BYTES_MAX: u64 = 256 << 20;
 /// Tombstones of deleted records, their memory, and the overhead of one, excluding its key.
 pub const TOMBSTONES_MAX: usize = 1_000_000;
 pub const TOMBSTONES_BYTES_MAX: u64 = 64 << 20;
 pub const TOMBSTONE_OVERHEAD_BYTES: u64 = 200;
-/// How long a transaction's result is kept for idempotent retries, and the memory for all of them. `WRITE_ROW_BYTES` is
-/// the overhead of one, excluding its response.
+/// How long a transaction's result is kept for idempotent retries, and the overhead of one, excluding its response.
 pub const WRITE_RETENTION_MS: u64 = 180_000;
-pub const WRITES_BYTES_MAX: u64 = 256 << 20;
 pub const WRITE_ROW_BYTES: u64 = 104;
 /// Approximate overhead of a record in a response, excluding key, value and holder.
 pub const RECORD_OVERHEAD_BYTES: usize = 128;
-/// Schedules per store, and the total size of their names and definitions.
+/// Schedules per store.
 pub const SCHEDULES_MAX: usize = 100_000;
-pub const SCHEDULES_BYTES_MAX: u64 = 64 << 20;
 pub const SCHEDULE_PAYLOAD_BYTES_MAX: usize = 64 << 10;
 /// The shortest schedule interval.
 pub const SCHEDULE_EVERY_MS_MIN: u64 = 1_000;
@@ -109,21 +104,9 @@ pub const QUEUES_MAX: usize = 100_000;
 pub const QUEUES_MEASURED_MAX: usize = 200;
 /// Samples of those queues kept for charts. They cover ten minutes and take at most 2 MiB.
 pub const QUEUES_SAMPLES_MAX: usize = 40;
-/// Tasks per store, including finished ones. A full store rejects creates but still accepts settles.
-pub const TASK_ROWS_MAX: u64 = 4_000_000;
-/// Payload bytes of all tasks that are unfinished or discarded. Payloads are stored on disk.
-pub const PAYLOADS_BYTES_MAX: u64 = 4 << 30;
-/// Total size of the results and error texts in task rows.
-pub const RESULTS_BYTES_MAX: u64 = 256 << 20;
-/// Error text kept for a task awaiting retry, once half of `RESULTS_BYTES_MAX` is used. Such tasks cannot be deleted,
-/// and at this size `TASK_ROWS_MAX` of them fit.
-pub const ERROR_BYTES_LOW_MEMORY: usize = 32;
-/// The same for a discarded task, which stays longer and whose error people read.
-pub const DISCARDED_ERROR_BYTES_LOW_MEMORY: usize = 256;
 /// Labels and trace of one task.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
-/// Memory for all labels, timeouts, expirations, traces and progress in a store, and the overhead per task.
-pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
+/// Memory overhead of a task with labels, a timeout, an expiration, a trace or progress.
 pub const DETAILS_OVERHEAD_BYTES: u64 = 128;
 /// Size of a new task's message, excluding payload, labels and carried fields. A Raft entry fits a full batch with this
 /// overhead.
@@ -133,9 +116,7 @@ pub const LABEL_OVERHEAD_BYTES: usize = 16;
 /// Length of a task's error history, and the size of each text but the latest.
 pub const ERRORS_MAX: usize = 5;
 pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;
-/// Memory for all error histories in a store, in addition to `RESULTS_BYTES_MAX`. Those of the oldest tasks are evicted
-/// first. `ERROR_OVERHEAD_BYTES` is the approximate overhead of one error.
-pub const ERRORS_BYTES_MAX: u64 = 64 << 20;
+/// Approximate memory overhead of one error.
 pub const ERROR_OVERHEAD_BYTES: u64 = 112;
 /// Rows scanned per step of a record list, and per entry of a bulk action.
 pub const LIST_SCAN_ROWS_MAX: usize = 20_000;

@@ -12,7 +12,8 @@ use crate::model::{
     Backoff, Caller, Completion, Evicted, Feature, LastSettle, Name, Now, Permission, Phase,
     Rejection, RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
-use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
+use limits::NOT_BEFORE_AHEAD_MS_MAX;
+use limits::legacy::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
