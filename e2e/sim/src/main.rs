@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use clap::Parser;
 
-use self::search::Search;
+use self::search::{Search, Summary};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -53,6 +53,9 @@ struct Options {
     /// Search for this long.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..100_000))]
     minutes: Option<u64>,
+    /// Then continue until every milestone is reached. Fails after 500 seeds.
+    #[arg(long)]
+    all_milestones: bool,
     /// Run one seed in this many twice, and compare the runs.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     replay_one_in: u64,
@@ -77,12 +80,20 @@ fn main() -> Result<ExitCode> {
     if options.child {
         run::run(first, options.verbose);
     }
-    let (all, started) = (first..=u64::MAX, Instant::now());
+    let ends_at = options
+        .minutes
+        .map(|it| Instant::now() + Duration::from_mins(it));
+    let continues = move |started, summary: &Summary| {
+        let is_requested = match ends_at {
+            Some(ends_at) => Instant::now() < ends_at,
+            None => started < options.seeds.unwrap_or(1),
+        };
+        let is_incomplete = started < THOROUGH_SEEDS && !summary.unreached().is_empty();
+        is_requested || options.all_milestones && is_incomplete
+    };
     let search = Search {
-        seeds: match options.minutes.map(Duration::from_mins) {
-            Some(limit) => Box::new(all.take_while(move |_| started.elapsed() < limit)),
-            None => Box::new(all.take(options.seeds.unwrap_or(1) as usize)),
-        },
+        first_seed: first,
+        continues: Box::new(continues),
         replay_one_in: options.replay_one_in,
         is_verbose: options.verbose,
         stops_at_failure: options.fail_fast,

@@ -19,8 +19,12 @@ use crate::timeline::Milestone;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 const TMPFS: &str = "/dev/shm";
 
+/// Whether to start another seed, given how many have started and the results so far.
+type Continues = dyn Fn(u64, &Summary) -> bool + Sync;
+
 pub struct Search {
-    pub seeds: Box<dyn Iterator<Item = u64> + Send>,
+    pub first_seed: u64,
+    pub continues: Box<Continues>,
     /// Seeds that are a multiple of this run twice, to test determinism.
     pub replay_one_in: u64,
     pub is_verbose: bool,
@@ -60,14 +64,20 @@ impl fmt::Display for Summary {
 
 impl Search {
     pub fn run(self) -> Result<Summary> {
-        let (seeds, summary) = (Mutex::new(self.seeds), Mutex::new(Summary::default()));
+        let (started, summary) = (Mutex::new(0), Mutex::new(Summary::default()));
         let reported = Mutex::new(Instant::now());
         let work = |cpu| -> Result<()> {
             // Children inherit this. Their threads take turns, which is much faster on one core.
             let mut own = CpuSet::new();
             own.set(cpu);
             sched_setaffinity(None, &own)?;
-            let next = || lock(&seeds).next();
+            let next = || {
+                let mut started = lock(&started);
+                let seed = self.first_seed.wrapping_add(*started);
+                let continues = (self.continues)(*started, &lock(&summary));
+                *started += u64::from(continues);
+                continues.then_some(seed)
+            };
             while let Some(seed) = next() {
                 let mut outcome = run_child(seed, self.is_verbose)?;
                 let is_replayed = seed.is_multiple_of(self.replay_one_in);

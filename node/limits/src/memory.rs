@@ -37,10 +37,25 @@ mod tests {
 
     #[test]
     fn the_budgets_are_those_in_the_manual() {
-        let budget_mib = |limit| MemoryPlan::for_limit(limit).budget_bytes / MIB;
-        let limits = [512, 1_024, 2_048, 4_096, 16_384, 65_536].map(|mib| Some(mib * MIB));
-        let expected = [128, 332, 691, 1_408, 6_323, 6_323];
-        assert_eq!(limits.map(budget_mib), expected);
-        assert_eq!(budget_mib(None), 1_408);
+        let manual = include_str!("../../../docs/capacity.md").lines();
+        let table = manual.skip_while(|line| !line.starts_with("| Memory limit |"));
+        let rows = Vec::from_iter(table.take_while(|line| line.starts_with('|')).skip(2));
+        assert!(rows.len() >= 5, "{rows:?}");
+        for row in rows {
+            let cells = Vec::from_iter(row.split('|').map(|cell| cell.trim().replace(',', "")));
+            let (number, unit) = cells[1].split_at(cells[1].len() - 2);
+            let limit = number.parse::<u64>().unwrap() * if unit == "Gi" { 1 << 30 } else { MIB };
+            let budget_mib = MemoryPlan::for_limit(Some(limit)).budget_bytes / MIB;
+            let connections = crate::BufferPlan::for_limit(Some(limit)).connections;
+            assert_eq!(cells[3], format!("{budget_mib} MiB"), "{row}");
+            assert_eq!(cells[7], connections.to_string(), "{row}");
+        }
+    }
+
+    #[test]
+    fn a_missing_limit_counts_as_4_gib_and_a_huge_one_as_16() {
+        let plan = |gib: u64| MemoryPlan::for_limit(Some(gib << 30));
+        assert_eq!(MemoryPlan::for_limit(None), plan(4));
+        assert_eq!(plan(64), plan(16));
     }
 }

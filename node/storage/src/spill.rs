@@ -158,7 +158,9 @@ mod tests {
         assert_eq!(reader.payload(99).expect("read"), None);
         drop(reader);
         // sled's own threads may hold it for a moment.
+        let started = std::time::Instant::now();
         while path.exists() {
+            assert!(started.elapsed().as_secs() < 60, "the directory stays");
             std::thread::yield_now();
         }
     }

@@ -1,5 +1,7 @@
 //! Tests the audit log.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::access_file::{http_as, start_with_rules, token};
@@ -74,7 +76,7 @@ fn each_action_is_one_line_without_payloads_or_tokens() {
 
 #[test]
 fn denials_are_logged_within_a_rate_limit() {
-    let store = start();
+    let (started, store) = (Instant::now(), start());
     assert_eq!(http_as(&store, "unknown", "GET", "queues/q", "").0, 401);
     for _ in 0..100 {
         assert_eq!(
@@ -91,5 +93,9 @@ fn denials_are_logged_within_a_rate_limit() {
         lines[0].starts_with(r#"action="pause_queue" result="NOT_ALLOWED" detail="#),
         "{lines:?}"
     );
-    assert!(lines.len() < 100 && !store.log().contains(&token("unknown")));
+    // Ten lines per ten seconds.
+    let periods = started.elapsed().as_secs() as usize / 10 + 1;
+    let logged = lines.len() + lines_of(&store, "anonymous").len();
+    assert!((10..=10 * periods).contains(&logged), "{logged}");
+    assert!(!store.log().contains(&token("unknown")));
 }
