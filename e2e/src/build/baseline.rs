@@ -25,7 +25,12 @@ pub const LEVEL_6: Baseline = Baseline {
     commit: "5619874aac9a3399a35afd239b29a8649a097720",
     variable: "TASKSTORE_LEVEL_6",
 };
-pub const ALL: [Baseline; 2] = [OLDEST, LEVEL_6];
+/// The last version at feature level 7, with an earlier openraft.
+pub const LEVEL_7: Baseline = Baseline {
+    commit: "96ce455081eadb00e4c5b45a5fff4191b6604eed",
+    variable: "TASKSTORE_LEVEL_7",
+};
+pub const ALL: [Baseline; 3] = [OLDEST, LEVEL_6, LEVEL_7];
 
 impl Baseline {
     pub fn is_given(&self) -> bool {
@@ -41,7 +46,7 @@ impl Baseline {
         let key = Key::default().text(commit);
         let dir = cache::entry("baseline", NODE, &key, async |fresh| {
             self.require_commit().await?;
-            let title = format!("Build commit {commit:.8} (once, many minutes)");
+            let title = format!("Build commit {commit:.8} (once, a few minutes)");
             step(&title, self.build(&fresh)).await
         })
         .await?;
@@ -70,10 +75,15 @@ impl Baseline {
         let archive = source.join("source.tar");
         output(git(&["archive", self.commit, "--output"]).arg(&archive)).await?;
         output(program("tar", ["-xf"]).arg(&archive).current_dir(&source)).await?;
-        let mut build = cargo(&["build", "--release", "--locked", "--target-dir=target"]);
+        let mut build = cargo(&[
+            "build",
+            "--profile=quick",
+            "--locked",
+            "--target-dir=target",
+        ]);
         build.args(["--package=taskstore-node", "--bin", NODE]);
         output(build.current_dir(&source)).await?;
-        fs::rename(source.join("target/release").join(NODE), dir.join(NODE))?;
+        fs::rename(source.join("target/quick").join(NODE), dir.join(NODE))?;
         Ok(fs::remove_dir_all(source)?)
     }
 }

@@ -196,3 +196,13 @@ async fn an_upgrade_can_be_reverted_until_it_is_finalized() {
     cluster.until_ready(0).await;
     upgrade.roll(TASKSTORE, feature_level_known().0).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_7 names"]
+async fn a_store_of_level_7_is_upgraded_and_reverted() {
+    let earlier = std::env::var("TASKSTORE_LEVEL_7").unwrap();
+    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
+    for binary in [TASKSTORE, &earlier] {
+        upgrade.roll(binary, 7).await;
+    }
+}
