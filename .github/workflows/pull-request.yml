@@ -1,6 +1,9 @@
 name: pull-request
 on:
   pull_request:
+  # Fills the caches.
+  push:
+    branches: [main]
 permissions:
   contents: read
 concurrency:
@@ -9,20 +12,26 @@ concurrency:
 jobs:
   verify:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-      # The local cluster needs root.
-      - run: sudo --preserve-env env "PATH=$PATH" cargo verify --seed "$GITHUB_SHA"
-  sim:
-    runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        # `cargo verify workflow` fails if a check of the default run is missing here.
+        checks:
+          - fmt imports clippy generated workflow charts test
+          - python outbox go conformance typescript azure ipv6 ui
+          - sim soak memory
+          - operator images e2e
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: cargo sim --minutes 10
+        with:
+          cache: verify-${{ strategy.job-index }}
+      # The local cluster needs root.
+      - run: sudo --preserve-env env "PATH=$PATH" cargo verify --seed "$GITHUB_SHA" ${{ matrix.checks }}
+      - if: contains(matrix.checks, 'sim')
+        run: sudo --preserve-env env "PATH=$PATH" cargo sim --minutes 10
+      # The cache is saved without root.
+      - run: sudo chown --recursive "$USER" target ~/.cargo ~/.cache

@@ -12,6 +12,19 @@ const SYSTEM_DIRS: &[&str] = &["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 const TICKS_A_SECOND: f64 = 100.0;
 
+tokio::task_local! {
+    static IN_BACKGROUND: ();
+}
+
+/// Runs work whose commands get only the CPU time that nothing else wants, and show their output only at their end.
+pub async fn in_background<T>(work: impl Future<Output = T>) -> T {
+    IN_BACKGROUND.scope((), work).await
+}
+
+fn is_in_background() -> bool {
+    IN_BACKGROUND.try_get().is_ok()
+}
+
 /// Returns the user's PATH followed by the system directories.
 pub fn search_path() -> OsString {
     let own = std::env::var_os("PATH").unwrap_or_default();
@@ -49,7 +62,11 @@ pub fn program(
     name: impl AsRef<OsStr>,
     arguments: impl IntoIterator<Item: AsRef<OsStr>>,
 ) -> Command {
-    let mut command = Command::new(name);
+    let mut command = Command::new(&name);
+    if is_in_background() {
+        command = Command::new("nice");
+        command.arg("-n19").arg(name);
+    }
     command
         .args(arguments)
         .env("PATH", search_path())
@@ -70,6 +87,10 @@ pub async fn output(command: &mut Command) -> Result<String> {
 
 /// Runs a command that shows its own progress on the inherited stdout and stderr.
 pub async fn succeeded(command: &mut Command) -> Result<()> {
+    if is_in_background() {
+        eprint!("{}", output(command).await?);
+        return Ok(());
+    }
     let shown = show(command);
     let status = command
         .status()

@@ -5,7 +5,7 @@ use anyhow::Result;
 use std::fmt;
 use std::sync::Mutex;
 
-/// The parts that the running check has skipped. Checks run one at a time.
+/// The parts that the running check has skipped. Only one check at a time may record any.
 static PARTS: Mutex<Vec<Skip>> = Mutex::new(Vec::new());
 
 /// The error with which a whole check reports that it cannot run here, and why.

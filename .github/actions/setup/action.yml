@@ -4,6 +4,9 @@ inputs:
   node-version:
     description: Defaults to the oldest version that the TypeScript package supports.
     default: "20"
+  cache:
+    description: The name of a cache for dependencies and tools. Empty for none, as in a release build.
+    default: ""
 runs:
   using: composite
   steps:
@@ -20,3 +23,10 @@ runs:
     - uses: actions/setup-node@v6
       with:
         node-version: ${{ inputs.node-version }}
+    - if: inputs.cache != ''
+      uses: Swatinem/rust-cache@v2
+      with:
+        shared-key: ${{ inputs.cache }}
+        cache-directories: ~/.cache/taskstore
+        # Only the default branch's caches are visible to every pull request.
+        save-if: ${{ github.ref == 'refs/heads/main' }}

@@ -1,8 +1,9 @@
 //! Third-party tools at pinned versions, built or downloaded once and then cached.
 
 use crate::build::cache::{self, Key};
+use crate::build::cargo::cargo;
 use crate::build::go::{FAST_BUILD_FLAGS, go, go_version};
-use crate::build::kubernetes;
+use crate::build::{conda, kubernetes};
 use crate::host;
 use crate::process::{find, output, program};
 use crate::progress::step;
@@ -23,6 +24,30 @@ const PSYCOPG: &str = "psycopg[binary]==3.3.11";
 const NODE_POSTGRES: &str = "pg@8.23.1";
 const PGX: &str = "github.com/jackc/pgx/v5@v5.13.0";
 const NPM_INSTALL: [&str; 4] = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
+
+/// Returns a cargo subcommand such as `cargo-audit`: from the PATH, from conda-forge, or else compiled.
+pub async fn cargo_subcommand(name: &str, version: &str) -> Result<PathBuf> {
+    if let Some(installed) = find(name) {
+        return Ok(installed);
+    }
+    let key = Key::default().text(version);
+    let dir = cache::entry("cargo", name, &key, async |fresh| {
+        let environment = fresh.join("environment");
+        let install = async {
+            if conda::tool().is_some() {
+                return conda::install(&environment, &[&format!("{name}={version}")]).await;
+            }
+            let mut install = cargo(&["install", "--locked", name, "--version", version]);
+            output(install.arg("--root").arg(&environment)).await?;
+            Ok(environment.join("bin"))
+        };
+        let binaries = step(&format!("Install {name} {version} (once)"), install).await?;
+        fs::copy(binaries.join(name), fresh.join(name))?;
+        Ok(fs::remove_dir_all(environment)?)
+    })
+    .await?;
+    Ok(dir.join(name))
+}
 
 /// The S3 server.
 pub async fn versitygw() -> Result<PathBuf> {

@@ -1,11 +1,13 @@
-//! The checks of a checkout. [`verify`] lists and runs them.
+//! The checks of a checkout. `catalog` lists them, and [`verify`] runs them.
 
 pub mod advisories;
+mod catalog;
 pub mod cgroup_v2;
 mod conformance;
 mod examples;
 mod go;
 mod memory;
+mod nextest;
 pub mod operator;
 mod outbox;
 mod python;

@@ -1,8 +1,8 @@
 //! Prepares the tests of the outbox relay that need PostgreSQL, members and the database drivers of its docs.
 
-use crate::build::cargo::{NODE, cargo, compile};
+use crate::build::cargo::{NODE, compile};
 use crate::build::{tools, typescript};
-use crate::checks::examples;
+use crate::checks::{examples, nextest};
 use anyhow::Result;
 use tokio::process::Command;
 
@@ -12,9 +12,8 @@ const PAGE: &str = "docs/outbox.md";
 pub async fn tests() -> Result<Command> {
     examples::check_manifest(PAGE, "relay.yaml")?;
 
-    let mut test = cargo(&["quick-test", "--workspace", "--test", "postgres"]);
-    test.args(["--", "--ignored"])
-        .env("TASKSTORE_POSTGRES", tools::postgres().await?)
+    let mut test = nextest::ignored("postgres", "all()").await?;
+    test.env("TASKSTORE_POSTGRES", tools::postgres().await?)
         .env(
             "TASKSTORE_OUTBOX_LIBRARIES",
             tools::outbox_libraries().await?,

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 const BUGS: &str = "e2e/sim/planted.yaml";
 /// Selects a bug in the copy of the workspace.
 const SELECTED_BUG: &str = "TASKSTORE_BUG";
-/// About ten CPU minutes.
+const SAMPLE_SEEDS: &str = "10";
 const SEEDS_PER_BUG: &str = "200";
 
 #[derive(Deserialize)]
@@ -29,8 +29,17 @@ struct Edit {
     replace: String,
 }
 
-pub async fn search(minutes: &str) -> Result<()> {
-    succeeded(&mut cargo(&["sim", "--minutes", minutes])).await
+/// Runs the sample of seeds that `seed` chooses, or a search that must reach every milestone without one.
+pub async fn search(seed: Option<String>) -> Result<()> {
+    let mut sim = match seed {
+        Some(seed) => {
+            let [a, b, c, d, ..] = *blake3::hash(seed.as_bytes()).as_bytes();
+            let first = u32::from_le_bytes([a, b, c, d]).to_string();
+            cargo(&["sim", "--seed", &first, "--seeds", SAMPLE_SEEDS])
+        }
+        None => cargo(&["sim-optimized", "--minutes=5", "--all-milestones"]),
+    };
+    succeeded(&mut sim).await
 }
 
 pub async fn find_planted_bugs() -> Result<()> {
@@ -38,7 +47,7 @@ pub async fn find_planted_bugs() -> Result<()> {
     let (copy, target) = (cache::root()?.join("planted"), target_dir().await?);
     copy_tree(workspace(), &copy, &plant(&bugs)?)?;
     let sim = |arguments: &[&str]| {
-        let mut sim = cargo(&[&["sim"], arguments].concat());
+        let mut sim = cargo(&[&["sim-optimized"], arguments].concat());
         // The copy shares the checkout's dependencies. Any wrapper makes cargo keep its own crates apart.
         sim.current_dir(&copy)
             .env("CARGO_TARGET_DIR", &target)

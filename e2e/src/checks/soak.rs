@@ -1,11 +1,11 @@
 //! The soak test as a check: one minute of it with the quick build, and the tests with planted failures.
 
-use crate::build::cargo::{cargo, compile, workspace};
-use crate::process::program;
+use crate::build::cargo::{compile, workspace};
+use crate::checks::nextest;
+use crate::process::{program, succeeded};
 use crate::skips;
 use anyhow::{Context, Result, ensure};
 use std::process::Stdio;
-use tokio::process::Command;
 
 const SOAK: &str = "taskstore-soak";
 const MEMBER: &str = "taskstore-soak-member";
@@ -35,8 +35,6 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     Ok(())
 }
 
-pub fn planted_failures() -> Command {
-    let mut test = cargo(&["quick-test", "--workspace", "--test", "planted"]);
-    test.args(["--", "--ignored"]);
-    test
+pub async fn planted_failures() -> Result<()> {
+    succeeded(&mut nextest::ignored("planted", "all()").await?).await
 }
