@@ -125,7 +125,9 @@ async fn a_filter_selects_the_same_tasks_in_every_command() {
         assert_eq!(ids(&store, filter), expected, "{filter}");
         let groups = &json(&format!("failures mail {filter}"))["groups"];
         assert_eq!(groups.as_array().unwrap().len(), expected.len(), "{filter}");
-        let count = json(&format!("delete --queue mail --dry-run {filter}"));
+        let count = json(&format!(
+            "delete --queue mail --dry-run --include-unfinished {filter}"
+        ));
         assert_eq!(count["tasks"], expected.len(), "{filter}");
     }
     assert_eq!(
@@ -150,7 +152,31 @@ async fn a_filter_selects_the_same_tasks_in_every_command() {
         json("retry --queue mail --state retrying --since 1h")["tasks"],
         1
     );
-    assert_eq!(json("cancel --queue mail --since 1h")["tasks"], 1);
+    assert_eq!(
+        json("cancel --queue mail --since 1h --include-unfinished")["tasks"],
+        1
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn since_spares_unfinished_tasks_from_a_cancel_or_delete_unless_asked() {
+    let store = Store::start();
+    run_one_of_each(&store).await;
+    let task = |words: &str| store.line(&format!("-n shop task {words} --queue mail --since 1h"));
+    for (words, changed) in [
+        ("cancel", 0),
+        ("delete --state retrying --state completed", 1),
+        ("delete --error locale", 0),
+    ] {
+        let done = task(words);
+        assert_eq!(done.out, format!("{changed} changed\n"), "{done:?}");
+        assert!(
+            done.err.starts_with("--since spares 1 unfinished tasks"),
+            "{done:?}"
+        );
+        assert_eq!(ids(&store, "--state retrying"), ["bug-0"]);
+    }
+    assert_eq!(task("delete --include-unfinished").ok(), "2 changed\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,9 +22,16 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     let Some(queue) = on.queue else {
         return by_id(store, on.ids, action).await;
     };
-    let mut filter = with_finish_times(on.filter.message(queue), action);
+    let wide = on.filter.message(queue);
+    let mut filter = match on.include_unfinished {
+        true => wide.clone(),
+        false => with_finish_times(wide.clone(), action),
+    };
     if let Some(ms) = on.finished_before.or(on.finished_before_ms) {
         filter.finished_before_ms = ms;
+    }
+    if action != Action::Run && filter.finished_from_ms > 0 && !is_finished_only(&wide) {
+        report_spared(store, &wide, action).await;
     }
     if on.dry_run {
         let count = version::explain(count(store, &filter, action).await, "--dry-run")?;
@@ -91,11 +98,24 @@ async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Res
 fn with_finish_times(mut filter: v1::Filter, action: Action) -> v1::Filter {
     let has_states =
         !(filter.states.is_empty() && filter.error.is_empty() && filter.fingerprint.is_empty());
-    if is_finished_only(&filter) || (!has_states && action != Action::Cancel) {
+    let destroys_since = filter.since_ms > 0 && action != Action::Run;
+    if is_finished_only(&filter) || destroys_since || (!has_states && action != Action::Cancel) {
         filter.finished_from_ms = take(&mut filter.since_ms);
         filter.finished_before_ms = take(&mut filter.before_ms);
     }
     filter
+}
+
+/// Says nothing if the store is too old to count, or the caller may not read.
+async fn report_spared(store: &Session, wide: &v1::Filter, action: Action) {
+    let spared = count(store, wide, action)
+        .await
+        .map_or(0, |it| it.unfinished);
+    if spared > 0 {
+        eprintln!(
+            "--since spares {spared} unfinished tasks; --include-unfinished selects them too"
+        );
+    }
 }
 
 fn is_finished_only(filter: &v1::Filter) -> bool {

@@ -15,8 +15,7 @@ use crate::cli::output::columns::Columns;
 
 const RETRY_HELP: &str =
     "Without --state, --error or --fingerprint, --queue selects only discarded tasks.";
-const DELETE_HELP: &str =
-    "Without --state, --error or --fingerprint, --since and --before select only finished tasks.";
+const DELETE_HELP: &str = "--since selects only finished tasks, and so does --before without --state, --error or --fingerprint. See --include-unfinished.";
 const FAILURES_HELP: &str =
     "To retry a group: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`";
 
@@ -105,6 +104,9 @@ pub struct Targets {
     /// Do not ask. Only `delete --queue` asks, in a terminal, before it deletes unfinished tasks.
     #[arg(long, short)]
     pub yes: bool,
+    /// Let --since and --before select unfinished tasks too, by their last failure or else their creation.
+    #[arg(long, conflicts_with = "ids")]
+    pub include_unfinished: bool,
     /// Like --before, but never selects an unfinished task.
     #[arg(long, hide = true, conflicts_with_all = ["ids", "before"], value_parser = duration::parse_past)]
     pub finished_before: Option<u64>,
