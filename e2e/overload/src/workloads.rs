@@ -41,6 +41,10 @@ pub async fn large_json(tenant: &Tenant) {
         let mut body = format!(r#"{{"tasks":[{}]}}"#, tasks.join(","));
         body += &" ".repeat(8 * MIB - body.len());
         let (status, response) = post(tenant, &format!("{path}/tasks:batch"), "", &body).await;
+        if status == 429 {
+            let problem = |field| response[field].as_str().unwrap();
+            return tenant.rejected(problem("reason"), problem("detail"));
+        }
         assert_eq!(status, 200, "{response}");
         for item in response["results"].as_array().unwrap() {
             let error = |field| item["error"][field].as_str().unwrap();

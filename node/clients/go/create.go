@@ -97,6 +97,12 @@ func (b *createBatch) send(ctx context.Context, items []int) error {
 		tasks[n] = b.tasks[i]
 	}
 	response, err := call[v1.CreateBatchResponse](ctx, b.store, createBatchRequest(b.queue, tasks))
+	if hasReason(err, "QUEUE_FULL") {
+		for _, i := range items {
+			b.errs[i] = err
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -128,7 +128,8 @@ impl TaskStoreClient {
         self.call(request).await
     }
 
-    /// Creates several tasks, generating missing ids. Each succeeds or fails on its own.
+    /// Creates several tasks, generating missing ids. Each succeeds or fails on its own, but the call fails with
+    /// `QUEUE_FULL` if a full namespace takes none.
     pub async fn create_batch(
         &self,
         mut request: v1::CreateBatchRequest,

@@ -15,6 +15,12 @@ export class StoreError extends Error {
   ) {
     super(`${reason}: ${detail}`, options);
   }
+
+  /** A batch that failed for lack of space alone is both a `BatchError` and a `StoreError`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    const isFullBatch = this === StoreError && value instanceof BatchError && "reason" in value;
+    return isFullBatch || super[Symbol.hasInstance](value);
+  }
 }
 
 /** A record has changed or has another lease holder, or a counter would exceed its maximum. */
@@ -42,6 +48,10 @@ export class BatchError<T = unknown> extends AggregateError {
   ) {
     const errors = results.filter((result) => result instanceof StoreError);
     super(errors, `${errors.length} of ${results.length} items were rejected; first error: ${String(errors[0])}`);
+    const [first] = errors;
+    if (first && results.every((result) => hasReason(result, "QUEUE_FULL"))) {
+      Object.assign(this, { reason: first.reason, detail: first.detail, facts: first.facts });
+    }
   }
 }
 

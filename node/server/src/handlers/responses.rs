@@ -52,7 +52,11 @@ pub fn create(response: Response) -> ApiResult<v1::CreateResponse> {
 
 pub fn create_batch(response: Response) -> ApiResult<v1::CreateBatchResponse> {
     use v1::create_result::Result as Item;
-    let results = created(response)?.into_iter().map(|result| {
+    let results = created(response)?;
+    if let Some(shortage) = total_shortage(&results) {
+        return Err(shortage.clone().into());
+    }
+    let results = results.into_iter().map(|result| {
         let item = match result {
             Ok(created) => Item::Created(create_response(created)),
             Err(rejection) => Item::Error(Problem::from(rejection).into_item()),
@@ -62,6 +66,22 @@ pub fn create_batch(response: Response) -> ApiResult<v1::CreateBatchResponse> {
     Ok(v1::CreateBatchResponse {
         results: results.collect(),
     })
+}
+
+/// Returns the rejection for lack of space, if none of the batch's tasks exists. The request then fails, so that a
+/// caller that checks only the status loses nothing.
+fn total_shortage(results: &[Result<Created, Rejection>]) -> Option<&Rejection> {
+    let mut shortage = None;
+    for result in results {
+        match result {
+            Ok(_) | Err(Rejection::Duplicate { .. } | Rejection::AlreadyEnded { .. }) => {
+                return None;
+            }
+            Err(rejection @ Rejection::NoSpace(_)) => shortage = shortage.or(Some(rejection)),
+            Err(_) => {}
+        }
+    }
+    shortage
 }
 
 fn settle_response(settled: Settled) -> v1::SettleResponse {

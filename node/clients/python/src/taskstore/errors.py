@@ -93,6 +93,16 @@ class BatchError(Exception):
         return f"{len(self.errors)} of {len(self.results)} items were rejected; first error: {self.errors[0]}"
 
 
+class FullBatchError(BatchError, StoreFullError):
+    """No task of a batch was created, for lack of space. It can be caught as either base class."""
+
+    def __init__(self, results: Sequence[Any]) -> None:
+        first = results[0]
+        StoreFullError.__init__(self, first.reason, first.detail, first.facts)
+        self.args = (results,)
+        self.results = results
+
+
 class TaskFailedError(Exception):
     """The task was discarded (dead-lettered) or cancelled, so it has no result. `task` is its final state."""
 

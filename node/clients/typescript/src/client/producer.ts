@@ -80,13 +80,15 @@ export class ProducerCalls extends BaseClient {
 
   async #createBatch(queue: string, tasks: EncodedTask[], results: Results, { signal }: CallOptions): Promise<void> {
     const history = { inDoubt: false };
-    const response = await this.transport.send<CreateBatchJson>({
-      method: "POST",
-      path: path`/queues/${queue}/tasks:batch`,
-      body: { tasks: tasks.map((task) => task.body) },
-      history,
-      signal,
-    });
+    const request = { path: path`/queues/${queue}/tasks:batch`, body: { tasks: tasks.map((task) => task.body) } };
+    let response;
+    try {
+      response = await this.transport.send<CreateBatchJson>({ method: "POST", ...request, history, signal });
+    } catch (error) {
+      if (!(error instanceof StoreError && error.reason === "QUEUE_FULL")) throw error;
+      for (const task of tasks) results.set(task, error);
+      return;
+    }
     for (const [task, result] of zip(tasks, response.results)) {
       if (!result.error) results.set(task, decodeCreated(result.created));
       else results.set(task, history.inDoubt ? afterDoubt(itemError(result.error)) : itemError(result.error));

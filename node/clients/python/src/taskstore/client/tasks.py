@@ -12,7 +12,9 @@ from taskstore import clock
 from taskstore.errors import (
     BatchError,
     DuplicateError,
+    FullBatchError,
     StoreError,
+    StoreFullError,
     TaskFailedError,
     TaskNotFoundError,
     error_for,
@@ -84,7 +86,13 @@ class TaskOperations(BaseClient):
         results: dict[int, Created | StoreError] = {}
 
         def send(items: list[int]) -> Flow[None]:
-            response = yield from self._post_traced(path, {"tasks": [bodies[item] for item in items]})
+            try:
+                response = yield from self._post_traced(path, {"tasks": [bodies[item] for item in items]})
+            except StoreFullError as error:
+                if error.reason != "QUEUE_FULL":
+                    raise
+                results.update(dict.fromkeys(items, error))
+                return
             for item, result in zip(items, response["results"], strict=True):
                 is_created = "created" in result
                 results[item] = Created.read(result["created"]) if is_created else _item_error(result)
@@ -110,7 +118,10 @@ class TaskOperations(BaseClient):
                 # WRONG_STATE: an earlier call released the task, and it has completed.
                 if "error" in result and result["error"]["reason"] != "WRONG_STATE":
                     results[item] = _item_error(result)
-        return _raise_on_errors([results[item] for item in range(len(new))])
+        ordered = [results[item] for item in range(len(new))]
+        if ordered and all(isinstance(result, StoreFullError) for result in ordered):
+            raise FullBatchError(ordered)
+        return _raise_on_errors(ordered)
 
     def _check_manage_permission(self, queue: str) -> Flow[None]:
         """Check that held tasks can be released later, using a filter that matches no task."""
