@@ -85,7 +85,7 @@ impl LocalReads {
                             .is_ok()
                     };
                     leases.retain(|(id, token)| {
-                        !(may_work(id) && state.is_leased(&namespace, id, *token))
+                        !(may_work(id) && state.is_held_or_settled(&namespace, id, *token))
                     });
                 });
                 Ok(Response::EndedLeases(

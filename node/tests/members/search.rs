@@ -158,7 +158,7 @@ async fn lists_counts_and_actions_agree() {
 async fn a_check_finds_the_leases_that_have_ended() {
     let cluster = Cluster::serving(1).await;
     let (client, mut leases) = (cluster.client(&[0]), Vec::new());
-    for id in ["runs", "cancelled", "deleted"] {
+    for id in ["runs", "cancelled", "deleted", "completed"] {
         client.create(create(id)).await.unwrap();
         let v1::Lease {
             id, lease_token, ..
@@ -180,6 +180,17 @@ async fn a_check_finds_the_leases_that_have_ended() {
         })
         .await
         .unwrap();
+    let lease = v1::Lease {
+        namespace: namespace(),
+        id: "completed".into(),
+        lease_token: leases[3].lease_token,
+        ..Default::default()
+    };
+    let complete = v1::CompleteRequest {
+        lease: Some(lease),
+        ..Default::default()
+    };
+    client.call(complete).await.unwrap();
     let check = v1::CheckLeasesRequest {
         namespace: namespace(),
         leases,

@@ -30,6 +30,17 @@ def test_cancellation_does_not_wait_for_a_renewal(driver: Driver, store: Store, 
     store.until_state("kept", "COMPLETED")
 
 
+def test_handler_goes_on_after_its_task_is_settled(driver: Driver, store: Store, proxy: Proxy) -> None:
+    store.create("settled", "witness")
+    driver.work(HOLD, concurrency=2)
+    token = driver.until_event("started", id="settled")["lease_token"]
+    store.request("POST", "/tasks/settled:complete", {"lease_token": token})
+    proxy.until_seen("check_leases", count=len(proxy.seen("check_leases")) + 3)
+    store.request("POST", "/tasks/witness:cancel", {})
+    assert driver.until_event("cancelled")["id"] == "witness"
+    driver.call("finish", id="settled")
+
+
 def test_cancellation_reaches_a_worker_that_is_shutting_down(driver: Driver, store: Store) -> None:
     store.create("a")
     work = driver.work(HOLD)

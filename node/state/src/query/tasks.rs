@@ -67,9 +67,16 @@ impl State {
         page
     }
 
-    pub fn is_leased(&self, namespace: &Name, id: &TaskId, token: Token) -> bool {
-        let row = self.task(namespace, id);
-        row.is_some_and(|row| row.state() == TaskState::Running && row.history().token == token.0)
+    /// Whether the lease is still held, or was ended by a settle with its own token.
+    pub fn is_held_or_settled(&self, namespace: &Name, id: &TaskId, token: Token) -> bool {
+        self.task(namespace, id).is_some_and(|row| {
+            let history = row.history();
+            let is_held = row.state() == TaskState::Running && history.token == token.0;
+            is_held
+                || history
+                    .last_settle
+                    .is_some_and(|last| last.token == token.0)
+        })
     }
 
     /// How many of the queue's tasks could be claimed now.
