@@ -44,13 +44,15 @@ func decode(data []byte, target any) error {
 	return json.Unmarshal(data, target)
 }
 
-// canBeEmpty reports whether no data is a valid T.
+// canBeEmpty reports whether no data is a valid T: nil, or a value without content.
 func canBeEmpty[T any]() bool {
-	switch any((*T)(nil)).(type) {
-	case *[]byte, *json.RawMessage, *any:
+	t := reflect.TypeFor[T]()
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
 		return true
+	default:
+		return t.Size() == 0
 	}
-	return reflect.TypeFor[T]().Size() == 0
 }
 
 // checkUTF8 rejects a request with text that encoding/json would alter, which could make two ids or keys the same.

@@ -75,17 +75,19 @@ func TestRenewalCorrectsTheTimeoutAfterALateClaim(t *testing.T) {
 
 func TestEmptyPayloadIsNotAZeroValue(t *testing.T) {
 	ctx, s := setUp(t, Config{})
-	queue := NewQueue[*int, int]("q")
+	queue := NewQueue[int, int]("q")
 	w := NewWorker(s, WorkerConfig{})
-	queue.Handle(w, func(context.Context, *Task[*int]) (int, error) { return 0, nil })
+	queue.Handle(w, func(context.Context, *Task[int]) (int, error) { return 0, nil })
 	start(ctx, t, w)
 	try(NewQueue[[]byte, int]("q").Create(ctx, s, nil, Options{ID: "a", MaxAttempts: 1})).or(t)
-	contains(t, failureOf(ctx, t, s, queue, "a").Error, "the payload of task a is empty, expected *int")
+	contains(t, failureOf(ctx, t, s, queue, "a").Error, "the payload of task a is empty, expected int")
 
 	type tick struct{}
 	empty := TaskInfo{State: StateRunning}
 	try(NewQueue[tick, int]("q").Decode(empty)).or(t)
 	try(NewQueue[any, int]("q").Decode(empty)).or(t)
+	try(NewQueue[*int, int]("q").Decode(empty)).or(t)
+	try(NewQueue[map[string]int, int]("q").Decode(empty)).or(t)
 	try(NewQueue[json.RawMessage, int]("q").Decode(empty)).or(t)
 	try(queue.Decode(TaskInfo{State: StateCompleted})).or(t)
 }

@@ -2422,7 +2422,7 @@ impl ::prost::Name for CheckedLease {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckLeasesResponse {
-    /// Ids of the tasks that no longer run under the given lease.
+    /// Ids of the tasks whose lease has ended without a settle, as by a cancellation.
     #[prost(string, repeated, tag = "1")]
     pub ended: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

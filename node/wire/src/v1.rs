@@ -680,7 +680,9 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::FindPredecessorsResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("find_predecessors is not implemented"))
+        }
         /// Server streaming response type for the ShipLog method.
         type ShipLogStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<crate::v1::LogShipped, tonic::Status>,
@@ -718,7 +720,9 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetQuotasResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("set_quotas is not implemented"))
+        }
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         async fn set_takeover(
@@ -727,7 +731,9 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetTakeoverResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("set_takeover is not implemented"))
+        }
         /// Requests the promotion of a standby, and responds immediately. The member's status reports the progress. A request
         /// does not survive a restart, and a switchover never replaces a failover. Idempotent.
         async fn promote(
@@ -736,7 +742,9 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::PromoteResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("promote is not implemented"))
+        }
     }
     #[derive(Debug)]
     pub struct AdminServer<T> {
@@ -2638,7 +2646,9 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::CheckLeasesResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("check_leases is not implemented"))
+        }
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
         /// its expiration.
         async fn run(
@@ -2689,7 +2699,9 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::CountResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("count is not implemented"))
+        }
         /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
         async fn list_failures(
             &self,
@@ -2697,7 +2709,9 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListFailuresResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("list_failures is not implemented"))
+        }
         /// Returns a queue's task counts.
         async fn queue_stats(
             &self,
@@ -4018,7 +4032,9 @@ pub mod queues_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::DeleteNamespaceResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("delete_namespace is not implemented"))
+        }
         /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature
         /// level 7.
         async fn list_namespaces(
@@ -4027,7 +4043,9 @@ pub mod queues_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListNamespacesResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("list_namespaces is not implemented"))
+        }
     }
     /// Every call is idempotent.
     #[derive(Debug)]

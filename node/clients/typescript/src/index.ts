@@ -9,7 +9,7 @@ export type { ClaimOptions, ListOptions } from "./client/tasks.js";
 export type { Condition, Effect, KeyValue, Lease, Written } from "./client/transaction.js";
 export type { ErrorInfo } from "./error-info.js";
 export { BatchError, ConflictError, StoreError, TaskFailedError } from "./errors.js";
-export type { LogFields, Logger } from "./logger.js";
+export type { LogFields, Logger, StructuredLogger } from "./logger.js";
 export { Failure, Release, type FailureOptions, type Outcome } from "./outcome.js";
 export type {
   ListedQueue,
@@ -31,5 +31,5 @@ export {
 } from "./queue.js";
 export type { Created, NewTask, Task, TaskOptions } from "./task.js";
 export { TestStore, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
-export type { Handler, HandlerContext, Middleware } from "./worker/handler.js";
+export type { ContextMiddleware, Handler, HandlerContext, Middleware } from "./worker/handler.js";
 export { Worker, type WorkerOptions } from "./worker/worker.js";

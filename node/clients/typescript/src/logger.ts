@@ -10,10 +10,18 @@ export interface LogFields {
 }
 
 /** Failed attempts go to `error`, and lost leases to `warn`. A message is complete without its fields. */
-export interface Logger {
+export interface StructuredLogger {
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
 }
+
+/* eslint-disable @typescript-eslint/no-explicit-any -- A logger may have a second parameter of its own. */
+/** A `StructuredLogger` that may ignore its fields. `console` and most logging libraries fit. */
+export interface Logger {
+  warn(message: string, fields?: any): void;
+  error(message: string, fields?: any): void;
+}
+/* eslint-enable @typescript-eslint/no-explicit-any */
 
 export const consoleLogger: Logger = {
   warn: (message) => console.warn(`taskstore: ${message}`),

@@ -45,7 +45,7 @@ export interface NotJson {
   "does not survive JSON: send a string or array, or convert it with a schema": never;
 }
 
-/** `T`, with `NotJson` in place of the types that JSON would turn into others. */
+/** `T`, with `NotJson` in place of the types that JSON would turn into others. `queue<Json<T>>` rejects those. */
 export type Json<T> = T extends string | number | boolean | ((...args: never) => unknown)
   ? T
   : T extends Date | RegExp | bigint | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | Uint8Array
@@ -61,12 +61,6 @@ export function queue<Payload, Result, In>(
   name: string,
   options: QueueDefaults & { schema: Schema<Payload, In> },
 ): Queue<Payload, Result> & Input<In>;
-// This is an overload of its own, so that generic code, whose payload type is not known yet, gets the next one.
-/** Declares a queue whose payload type has parts that JSON cannot carry. Sending those does not compile. */
-export function queue<Payload = unknown, Result = unknown>(
-  name: [Payload] extends [Json<Payload> | Uint8Array] ? never : string,
-  options?: QueueDefaults & { schema?: undefined },
-): Queue<Payload, Result> & Input<Payload & Json<Payload>>;
 /** Declares a typed queue, with default task options. This sends no request: the store creates a queue on first use. */
 export function queue<Payload = unknown, Result = unknown>(
   name: string,

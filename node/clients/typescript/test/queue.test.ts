@@ -3,7 +3,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { Failure, Release, TestStore, Worker, queue, runHandler, type Handler, type Queue } from "../src/index.js";
+import {
+  Failure,
+  Release,
+  TestStore,
+  Worker,
+  queue,
+  runHandler,
+  type ContextMiddleware,
+  type Handler,
+  type Json,
+  type Queue,
+} from "../src/index.js";
 
 test("a payload that would not reach its handler is rejected", async () => {
   const store = new TestStore();
@@ -11,7 +22,8 @@ test("a payload that would not reach its handler is rejected", async () => {
   await assert.rejects(store.create(queue("q", { schema: z.object({ at: z.date() }) }), { at }), /payload.at/);
   await assert.rejects(store.create("q", { ids: new Set([1]) }), /payload field ids is a Set or Map/);
   assert.deepEqual(store.created(), []);
-  const dated = queue<{ events: { at: Date }[] }>("q");
+  await store.create(queue<{ at: Date }>("q"), { at });
+  const dated = queue<Json<{ events: { at: Date }[] }>>("q");
   // @ts-expect-error The handler would get a string.
   await store.create(dated, { events: [{ at }] });
 });
@@ -68,9 +80,8 @@ test("a test store checks limits, and never connects", async () => {
 
 test("tasks are routed by kind, inside the middleware", async () => {
   const [a, b] = [queue("q", { kind: "a" }), queue("q", { kind: "b" })];
-  const worker = new Worker(new TestStore(), {
-    middleware: async (_, next, { signal }) => [await next(), signal.aborted],
-  });
+  const middleware: ContextMiddleware = async (_, next, { signal }) => [await next(), signal.aborted];
+  const worker = new Worker(new TestStore(), { middleware });
   worker.handle(a, () => "a", { weight: 2 });
   assert.deepEqual(await runHandler(worker, b, 1), { status: "failed", error: 'no handler for kind "b"' });
   worker.handle("q", () => "fallback");

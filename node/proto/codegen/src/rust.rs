@@ -11,6 +11,19 @@ use crate::{limits, schema};
 /// Client methods that are written by hand in `client.rs`, because they generate an id first.
 const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
+/// Service methods that the first release lacks. They have a default body, so that older implementations compile.
+const ADDED: [&str; 9] = [
+    "check_leases",
+    "count",
+    "delete_namespace",
+    "find_predecessors",
+    "list_failures",
+    "list_namespaces",
+    "promote",
+    "set_quotas",
+    "set_takeover",
+];
+
 /// Returns `taskstore_proto::v1`.
 pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
     let mut config = Config::new();
@@ -41,7 +54,20 @@ pub fn stubs(pool: &DescriptorPool) -> io::Result<String> {
         .extern_path(".taskstore.v1", "crate::v1")
         .codec_path("crate::codec::BoundedCodec");
     let stubs = compile(pool, builder, Config::new())?;
+    let stubs = ADDED.into_iter().fold(stubs, with_default_body);
     Ok(format!("pub use taskstore_proto::v1::*;\n\n{stubs}"))
+}
+
+/// tonic's own default bodies would change the types of streaming methods.
+fn with_default_body(mut stubs: String, method: &str) -> String {
+    let start = stubs.find(&format!("\n        async fn {method}("));
+    let start = start.unwrap_or_else(|| panic!("no service has the method {method}"));
+    let end = start + stubs[start..].find(';').expect("a signature ends");
+    let body = format!(
+        " {{\n            Err(tonic::Status::unimplemented(\"{method} is not implemented\"))\n        }}"
+    );
+    stubs.replace_range(end..=end, &body);
+    stubs
 }
 
 /// Returns `taskstore_api::v1`.

@@ -177,7 +177,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "lease_token", camel_name: "leaseToken", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Lease token returned by the claim." },
     ] },
     Message { name: "CheckLeasesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "ended", camel_name: "ended", number: 1, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Ids of the tasks that no longer run under the given lease." },
+        Field { name: "ended", camel_name: "ended", number: 1, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Ids of the tasks whose lease has ended without a settle, as by a cancellation." },
     ] },
     Message { name: "RunRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },

@@ -16,8 +16,12 @@ export type Handler<Payload = unknown, Result = unknown> = (
   context: HandlerContext,
 ) => Result | Promise<Result>;
 
-/** Wraps every attempt, for tracing or metrics. `next` runs the handler. */
-export type Middleware = (task: Task, next: () => Promise<unknown>, context: HandlerContext) => Promise<unknown>;
+/** Wraps every attempt, for tracing or metrics. `next` runs the handler. `context` is a `HandlerContext`. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- Middleware may call other middleware without it.
+export type Middleware = (task: Task, next: () => Promise<unknown>, context?: any) => Promise<unknown>;
+
+/** `Middleware` with a typed context. */
+export type ContextMiddleware = (task: Task, next: () => Promise<unknown>, context: HandlerContext) => Promise<unknown>;
 
 /** One run of a handler. */
 export class Attempt implements HandlerContext {
