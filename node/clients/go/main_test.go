@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -42,10 +43,15 @@ func startMember() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	quotas := filepath.Join(dir, "quotas.yaml")
+	if err := os.WriteFile(quotas, []byte("[{namespaces: [small], storage: 1Mi}]"), 0o600); err != nil {
+		return nil, err
+	}
 	port, health := freePort(), freePort()
 	binary := cmp.Or(os.Getenv("TASKSTORE"), "taskstore")
 	ctx, kill := context.WithCancel(context.Background())
-	member := exec.CommandContext(ctx, binary, "dev", "--data-dir", dir, "--client-port", port, "--health-port", health)
+	member := exec.CommandContext(ctx, binary, "dev", "--data-dir", dir, "--client-port", port, "--health-port", health,
+		"--quotas", quotas)
 	exited := make(chan error, 1)
 	go func() {
 		out, err := member.CombinedOutput()

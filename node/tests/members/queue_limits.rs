@@ -8,7 +8,7 @@ use taskstore_api::v1::settle::Action;
 use taskstore_api::{Records, TaskStoreClient, v1};
 use tokio::sync::watch;
 
-use crate::support::{Cluster, Store, TIMEOUT, claim_one, complete, create};
+use crate::support::{Cluster, Store, TASKSTORE, TIMEOUT, claim_one, complete, create};
 
 const LIMIT: u64 = 20;
 
@@ -137,4 +137,31 @@ fn a_rejection_names_the_queue_and_the_setting() {
         summary(create("AAAA")),
         json!([429, "QUEUE_FULL", "mail", "max_length"])
     );
+}
+
+#[test]
+fn a_batch_fails_as_a_whole_only_if_none_of_its_tasks_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let quotas = dir.path().join("quotas.yaml");
+    std::fs::write(&quotas, "[{namespaces: [default], storage: 1Mi}]").unwrap();
+    let store = Store::start_binary(TASKSTORE, &["--quotas", quotas.to_str().unwrap()]);
+    let batch = |tasks: &[&serde_json::Value]| {
+        let path = "/v1/namespaces/default/queues/mail/tasks:batch";
+        store.http("POST", path, &json!({ "tasks": tasks }).to_string())
+    };
+    let (small, large) = (
+        json!({"id": "small"}),
+        json!({"json": "x".repeat((1 << 20) - 2)}),
+    );
+    let rejected = batch(&[&large, &large]);
+    assert_eq!(
+        json!([rejected["status"], rejected["reason"]]),
+        json!([429, "QUEUE_FULL"])
+    );
+    // The second is a resend.
+    for _ in 0..2 {
+        let results = &batch(&[&large, &small])["results"];
+        assert_eq!(results[0]["error"]["reason"], "QUEUE_FULL");
+        assert_eq!(results[1]["created"]["id"], "small");
+    }
 }

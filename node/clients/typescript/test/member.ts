@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -48,7 +48,9 @@ async function freePort(): Promise<number> {
 async function start(): Promise<boolean> {
   const dir = mkdtempSync(join(tmpdir(), "taskstore-"));
   const [client, health] = [await freePort(), await freePort()];
-  const flags = [`--data-dir=${dir}`, `--client-port=${client}`, `--health-port=${health}`];
+  const quotas = join(dir, "quotas.yaml");
+  writeFileSync(quotas, "[{namespaces: [small], storage: 1Mi}]");
+  const flags = [`--data-dir=${dir}`, `--client-port=${client}`, `--health-port=${health}`, `--quotas=${quotas}`];
   const member = spawn(process.env.TASKSTORE ?? "taskstore", ["dev", ...flags], { stdio: "ignore" });
   await once(member, "spawn");
   const exited = once(member, "exit");

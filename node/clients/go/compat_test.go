@@ -1,0 +1,33 @@
+package taskstore
+
+// Programs that were written against earlier releases.
+
+import (
+	"context"
+	"errors"
+	"testing"
+)
+
+func TestOptionalPayloadIsNil(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	type options struct{ Days int }
+	queue := NewQueue[*options, bool]("q")
+	w := NewWorker(s, WorkerConfig{})
+	queue.Handle(w, func(_ context.Context, task *Task[*options]) (bool, error) { return task.Payload == nil, nil })
+	start(ctx, t, w)
+	try(NewQueue[[]byte, bool]("q").Create(ctx, s, nil, Options{ID: "a", MaxAttempts: 1})).or(t)
+	if !try(queue.Result(ctx, s, "a")).or(t) {
+		t.Error("the payload is not nil")
+	}
+}
+
+func TestBatchInAFullStoreHasTheErrorOfEitherRelease(t *testing.T) {
+	s := must(New(Config{Endpoints: []string{endpoint}, Namespace: "small", Timeout: testTimeout}))
+	defer s.Close()
+	large := NewTask[[]byte]{Payload: make([]byte, 1<<20)}
+	_, err := NewQueue[[]byte, int]("q").CreateMany(t.Context(), s, []NewTask[[]byte]{large, large})
+	var batch *BatchError
+	if !errors.Is(err, ErrFull) || !errors.As(err, &batch) || len(batch.Unwrap()) != 2 {
+		t.Errorf("got %v", err)
+	}
+}
