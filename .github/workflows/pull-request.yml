@@ -18,13 +18,15 @@ jobs:
       matrix:
         # `cargo verify workflow` fails if a check of the default run is missing here.
         checks:
-          - fmt imports clippy generated workflow charts test
+          - fmt imports clippy generated workflow charts test compat
           - python outbox go conformance typescript azure ipv6 ui
           - sim soak memory
           - operator images e2e
     steps:
       - uses: actions/checkout@v5
         with:
+          # The compat check reads earlier releases.
+          fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:

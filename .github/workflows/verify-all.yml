@@ -15,7 +15,7 @@ jobs:
         checks:
           - fmt imports clippy generated workflow charts test
           - python outbox go conformance typescript azure ipv6 ui
-          - upgrade memory soak
+          - upgrade compat manuals memory soak
           - sim planted
           - images containerfile release
           - operator e2e
@@ -28,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade test builds an earlier commit.
+          # Some checks read earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup

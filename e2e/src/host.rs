@@ -38,6 +38,9 @@ pub async fn prepare() -> Result<()> {
 
 /// Installs the Debian packages whose file or binary is missing.
 pub async fn ensure_packages(packages: &[(&str, &str)]) -> Result<()> {
+    // Two lanes of checks may ask at once, and `apt-get update` does not wait for its lock.
+    static APT: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _alone = APT.lock().await;
     let missing = packages.iter().filter(|(_, marker)| !present(marker));
     let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
     if missing.is_empty() {

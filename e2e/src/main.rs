@@ -28,6 +28,8 @@ enum Command {
     Artifacts(artifacts::Artifacts),
     /// Build the earlier binary of the upgrade test, and print its path
     Baseline,
+    /// Record the OpenAPI document and the metrics of each supported version, for `cargo verify compat`
+    RecordCompat,
     /// Run the cluster test of `cargo verify cgroup-v2` (used by its virtual machine)
     #[command(hide = true)]
     CgroupV2Guest,
@@ -106,6 +108,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Artifacts(settings) => {
             println!("{}", artifacts::write(&settings).await?.display())
         }
+        Command::RecordCompat => e2e::checks::compat::member::record().await?,
         Command::Baseline => println!("{}", baseline::OLDEST.binary().await?.display()),
         Command::CgroupV2Guest => cgroup_v2::guest::main().await?,
         Command::Cluster(command) => cluster(command).await?,

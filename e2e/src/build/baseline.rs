@@ -1,16 +1,17 @@
-//! Builds earlier `taskstore` binaries for the upgrade tests, out of the git history.
+//! The supported earlier releases: their files from the git history, and their `taskstore` binaries.
 
 use crate::build::cache::{self, Key};
 use crate::build::cargo::{NODE, cargo, workspace};
 use crate::process::{output, program};
 use crate::progress::step;
-use anyhow::{Context, Result, bail};
+use crate::skips::Skipped;
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 pub struct Baseline {
-    commit: &'static str,
+    pub commit: &'static str,
     /// Names a binary to use instead. The test reads it too.
     pub variable: &'static str,
 }
@@ -45,7 +46,6 @@ impl Baseline {
         }
         let key = Key::default().text(commit);
         let dir = cache::entry("baseline", NODE, &key, async |fresh| {
-            self.require_commit().await?;
             let title = format!("Build commit {commit:.8} (once, a few minutes)");
             step(&title, self.build(&fresh)).await
         })
@@ -53,38 +53,35 @@ impl Baseline {
         Ok(dir.join(NODE))
     }
 
+    /// Returns the directory with the commit's files.
+    pub async fn source(&self) -> Result<PathBuf> {
+        let name = format!("{:.8}", self.commit);
+        cache::entry("source", &name, &Key::default(), async |fresh| {
+            self.require_commit().await?;
+            let archive = fresh.join("source.tar");
+            output(git(&["archive", self.commit, "--output"]).arg(&archive)).await?;
+            output(program("tar", ["-xf"]).arg(&archive).current_dir(&fresh)).await?;
+            Ok(fs::remove_file(archive)?)
+        })
+        .await
+    }
+
     async fn require_commit(&self) -> Result<()> {
-        let Baseline { commit, variable } = *self;
-        if output(&mut git(&["cat-file", "-e", commit])).await.is_ok() {
-            return Ok(());
-        }
-        let is_shallow = output(&mut git(&["rev-parse", "--is-shallow-repository"])).await;
-        let problem = match is_shallow.as_deref().map(str::trim) {
-            Ok("true") => "this clone is shallow: run `git fetch --unshallow`",
-            _ => "this checkout does not have it: use a full git clone",
-        };
-        bail!(
-            "an upgrade test builds commit {commit:.8}, but {problem}, or set {variable} to an earlier `{NODE}` binary"
-        )
+        let found = output(&mut git(&["cat-file", "-e", self.commit])).await;
+        let why = "it needs earlier commits: use a full git clone, or run `git fetch --unshallow`";
+        Ok(found.map(drop).map_err(|_| Skipped(why))?)
     }
 
     /// Leaves only the binary in `dir`.
     async fn build(&self, dir: &Path) -> Result<()> {
-        let source = dir.join("source");
-        fs::create_dir(&source)?;
-        let archive = source.join("source.tar");
-        output(git(&["archive", self.commit, "--output"]).arg(&archive)).await?;
-        output(program("tar", ["-xf"]).arg(&archive).current_dir(&source)).await?;
-        let mut build = cargo(&[
-            "build",
-            "--profile=quick",
-            "--locked",
-            "--target-dir=target",
-        ]);
-        build.args(["--package=taskstore-node", "--bin", NODE]);
-        output(build.current_dir(&source)).await?;
-        fs::rename(source.join("target/quick").join(NODE), dir.join(NODE))?;
-        Ok(fs::remove_dir_all(source)?)
+        let target = dir.join("target");
+        let mut build = cargo(&["build", "--profile=quick", "--locked", "--target-dir"]);
+        build
+            .arg(&target)
+            .args(["--package=taskstore-node", "--bin", NODE]);
+        output(build.current_dir(self.source().await?)).await?;
+        fs::rename(target.join("quick").join(NODE), dir.join(NODE))?;
+        Ok(fs::remove_dir_all(target)?)
     }
 }
 

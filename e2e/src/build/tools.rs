@@ -118,6 +118,49 @@ pub async fn browser_libraries() -> Result<PathBuf> {
     packages("browser", &["playwright-core@1.60.0", "axe-core@4.14.1"]).await
 }
 
+pub async fn buf() -> Result<PathBuf> {
+    Ok(packages("buf", &["@bufbuild/buf@1.76.0"])
+        .await?
+        .join(".bin/buf"))
+}
+
+pub async fn apidiff() -> Result<PathBuf> {
+    let version = "v0.0.0-20261211212107-2c960c75c82f";
+    installed(
+        "apidiff",
+        "golang.org/x/exp/cmd/apidiff",
+        version,
+        "half a minute",
+    )
+    .await
+}
+
+pub async fn oasdiff() -> Result<PathBuf> {
+    installed(
+        "oasdiff",
+        "github.com/oasdiff/oasdiff",
+        "v1.46.0",
+        "a minute",
+    )
+    .await
+}
+
+/// Returns the directory from which Python imports griffe.
+pub async fn griffe() -> Result<PathBuf> {
+    const GRIFFE: &str = "griffe==2.5.0";
+    host::ensure_packages(&[("python3", "python3"), ("python3-pip", "pip")]).await?;
+    cache::entry(
+        "python",
+        "griffe",
+        &Key::default().text(GRIFFE),
+        async |fresh| {
+            let mut pip = program("pip", ["install", "-q", GRIFFE, "--target"]);
+            output(pip.arg(fresh)).await.map(drop)
+        },
+    )
+    .await
+}
+
 /// Installs npm packages, and returns their `node_modules` directory.
 async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
     host::ensure_packages(&[("nodejs", "node"), ("npm", "npm")]).await?;

@@ -3,6 +3,7 @@
 pub mod advisories;
 mod catalog;
 pub mod cgroup_v2;
+pub mod compat;
 mod conformance;
 mod examples;
 mod go;

@@ -1,5 +1,7 @@
 //! Tests argument parsing, including the hidden aliases.
 
+use std::collections::BTreeSet;
+
 use clap::CommandFactory;
 use clap::error::ErrorKind;
 
@@ -82,29 +84,39 @@ fn parse(line: &str) -> Result<Command, clap::Error> {
     Cli::try_parse_from(words).map(|cli| cli.command)
 }
 
-#[test]
-fn every_command_and_flag_of_version_0_1_is_still_accepted() {
-    let mut root = Cli::command();
-    root.build();
-    for line in include_str!("flags-0.1.txt").lines() {
-        let (path, flags) = line.split_once(':').unwrap();
-        let mut names = path.split(' ').skip(1);
-        let command = names.try_fold(&root, |command, name| command.find_subcommand(name));
-        let command = command.unwrap_or_else(|| panic!("`{path}` is missing"));
-        let mut accepted = Vec::new();
-        for arg in command.get_arguments() {
-            let aliases = arg.get_all_aliases().unwrap_or_default();
-            let longs = aliases.into_iter().chain(arg.get_long());
-            accepted.extend(longs.map(|long| format!("--{long}")));
-            accepted.extend(arg.get_short().map(|short| format!("-{short}")));
-        }
-        for flag in flags.split_whitespace() {
-            assert!(
-                accepted.iter().any(|it| it == flag),
-                "`{path} {flag}` is missing"
-            );
+/// Adds every command with each of its flags, hidden ones and aliases included, and once without a flag.
+fn collect_flags(command: &clap::Command, path: &str, found: &mut BTreeSet<(String, String)>) {
+    let mut flags = vec![String::new()];
+    for arg in command.get_arguments().filter(|arg| arg.get_id() != "help") {
+        let aliases = arg.get_all_aliases().unwrap_or_default();
+        let longs = aliases.into_iter().chain(arg.get_long());
+        flags.extend(longs.map(|long| format!("--{long}")));
+        flags.extend(arg.get_short().map(|short| format!("-{short}")));
+    }
+    found.extend(flags.into_iter().map(|flag| (path.to_owned(), flag)));
+    for inner in command
+        .get_subcommands()
+        .filter(|it| it.get_name() != "help")
+    {
+        for name in inner.get_all_aliases().chain([inner.get_name()]) {
+            collect_flags(inner, &format!("{path} {name}"), found);
         }
     }
+}
+
+#[test]
+fn every_released_flag_is_still_accepted() {
+    let (mut root, mut today, mut released) = (Cli::command(), BTreeSet::new(), BTreeSet::new());
+    root.build();
+    collect_flags(&root, "taskstore", &mut today);
+    for line in include_str!("released-flags.txt").lines() {
+        let (path, flags) = line.split_once(':').unwrap();
+        let flags = flags.split_whitespace().chain([""]);
+        released.extend(flags.map(|flag| (path.to_owned(), flag.to_owned())));
+    }
+    let (gone, new) = (&released - &today, &today - &released);
+    assert!(gone.is_empty(), "keep these, as aliases: {gone:?}");
+    assert!(new.is_empty(), "add these to released-flags.txt: {new:?}");
 }
 
 #[test]
