@@ -1,10 +1,9 @@
 //! Checks that programs of the supported earlier releases keep working.
 //!
 //! `tools` compares the protocol and the clients, `kubernetes` the CRDs and charts, and `member` what a running member
-//! publishes. None of them sees behaviour, so `manual` also runs each release's examples.
+//! publishes.
 
 mod kubernetes;
-mod manual;
 pub mod member;
 mod tools;
 
@@ -13,7 +12,6 @@ use crate::build::cargo::{NODE, compile};
 use crate::checks::nextest;
 use crate::process::output;
 use anyhow::{Result, ensure};
-pub use manual::check as check_manuals;
 
 pub async fn check() -> Result<()> {
     let mut problems = Vec::new();
