@@ -49,6 +49,25 @@ pub async fn cargo_subcommand(name: &str, version: &str) -> Result<PathBuf> {
     Ok(dir.join(name))
 }
 
+/// Compiled without optimisation, because it runs for less time than that would take. conda-forge does not have it.
+pub async fn semver_checks() -> Result<PathBuf> {
+    let (name, version) = ("cargo-semver-checks", "0.51.0");
+    let dir = cache::entry(
+        "cargo",
+        name,
+        &Key::default().text(version),
+        async |fresh| {
+            let mut install =
+                cargo(&["install", "--locked", "--debug", name, "--version", version]);
+            install.args(["--config=profile.dev.debug=false", "--root"]);
+            let title = format!("Build {name} {version} (once, about 5 minutes)");
+            step(&title, output(install.arg(&fresh))).await.map(drop)
+        },
+    )
+    .await?;
+    Ok(dir.join("bin").join(name))
+}
+
 /// The S3 server.
 pub async fn versitygw() -> Result<PathBuf> {
     let package = "github.com/versity/versitygw/cmd/versitygw";

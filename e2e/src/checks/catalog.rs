@@ -99,6 +99,7 @@ pub fn checks() -> Vec<Check> {
             "typescript" [] "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
             "azure" [] "backups against the Azure Storage emulator" => |_| azure();
             "upgrade" [Time] "rolling updates under load, from each supported version" => |_| upgrade();
+            "manuals" [Time] "the examples of each supported version's manual still work" => |_| compat::check_manuals();
             "ipv6" [] "three members on the IPv6 loopback address" => |_| ipv6();
             "soak" [] "one minute of the soak test; with --all, planted failures too" => soak;
             "charts" [] "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
@@ -109,6 +110,7 @@ pub fn checks() -> Vec<Check> {
             "clippy" [] "lints of all code" => |_| clippy();
             "workflow" [] "the GitHub workflows pass their lints and run every check" => |_| workflow();
             "compat" [] "the protocol, clients, CRDs, charts, flags and metrics keep what each supported version had" => |_| compat::check();
+            "semver" [Time] "the Rust crates keep what each supported version had" => |_| compat::check_crates();
             "sim" [] "deterministic simulation: a sample of seeds; with --all, until every milestone is reached" => |coverage| sim::search(Coverage::seed(coverage));
         }
         Alone {

@@ -13,9 +13,9 @@ use tokio::process::Command;
 /// Timeout of a page and its background jobs. Go may have to compile its standard library.
 const SECONDS_MAX: &str = "600";
 
-pub fn read(page: &str, target: Target) -> Result<String> {
-    let commands = script(&text(page)?, target).with_context(|| page.to_owned())?;
-    commands.with_context(|| format!("{page} has nothing to run"))
+pub fn read(page: &Path, target: Target) -> Result<String> {
+    let commands = script(&text(page)?, target).with_context(|| page.display().to_string())?;
+    commands.with_context(|| format!("{page:?} has nothing to run"))
 }
 
 /// Returns the command that runs `commands` in `dir` on free ports, with `binaries` first on the PATH.
@@ -40,24 +40,29 @@ pub fn bash(commands: &str, dir: &Path, binaries: &[PathBuf]) -> Result<Command>
 }
 
 /// Runs a page's examples, which must print the lines of its `text` blocks in order.
-pub async fn run(page: &str, bash: &mut Command) -> Result<()> {
-    let printed = output(bash).await.with_context(|| page.to_owned())?;
+pub async fn run(page: &Path, bash: &mut Command) -> Result<()> {
+    let printed = output(bash)
+        .await
+        .with_context(|| page.display().to_string())?;
     if let Some(line) = missing_line(&text(page)?, &printed) {
-        bail!("{page} shows `{line}`, but its examples printed:\n{printed}");
+        bail!("{page:?} shows `{line}`, but its examples printed:\n{printed}");
     }
     Ok(())
 }
 
 /// Parses the Kubernetes objects in a page's file.
 pub fn check_manifest(page: &str, file: &str) -> Result<()> {
-    let (text, fence) = (text(page)?, format!("```yaml file {file}\n"));
+    let (text, fence) = (
+        text(&workspace().join(page))?,
+        format!("```yaml file {file}\n"),
+    );
     let manifest = blocks(&text, &fence).next();
     let manifest = manifest.with_context(|| format!("{page} has no {file}"))?;
     charts::read(manifest).with_context(|| format!("{file} in {page}"))
 }
 
-fn text(page: &str) -> Result<String> {
-    fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())
+fn text(page: &Path) -> Result<String> {
+    fs::read_to_string(page).with_context(|| page.display().to_string())
 }
 
 fn blocks<'a>(text: &'a str, fence: &'a str) -> impl Iterator<Item = &'a str> {

@@ -14,7 +14,7 @@ use std::path::Path;
 use tokio::process::Command;
 
 const MODULE: &str = "node/clients/go";
-const PAGE: &str = "docs/go.md";
+pub const PAGE: &str = "docs/go.md";
 const STATICCHECK: &str = "v0.8.2";
 
 pub async fn check() -> Result<()> {
@@ -31,7 +31,7 @@ pub async fn check() -> Result<()> {
     let mut tests =
         with_race_detector(["test", "-race", "-count=1", "-parallel=8", "./..."]).await?;
     output(tests.env("TASKSTORE", built.join(NODE))).await?;
-    docs(&built).await
+    docs(workspace(), &built).await
 }
 
 /// Builds the conformance driver, and returns its command line.
@@ -61,15 +61,16 @@ async fn check_format(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the examples of the docs in a temporary directory.
-async fn docs(built: &Path) -> Result<()> {
+/// Runs the examples of the docs in `root` in a temporary directory.
+pub async fn docs(root: &Path, built: &Path) -> Result<()> {
+    let page = root.join(PAGE);
     let module = format!("'{}'", workspace().join(MODULE).display());
-    let commands = examples::read(PAGE, Target::Go)?;
+    let commands = examples::read(&page, Target::Go)?;
     let commands = commands.replace(&format!("../taskstore/{MODULE}"), &module);
     let dir = tempfile::tempdir()?;
-    let test = workspace().join(MODULE).join("testdata/manual_test.go");
+    let test = root.join(MODULE).join("testdata/manual_test.go");
     fs::copy(test, dir.path().join("manual_test.go"))?;
     let mut bash = examples::bash(&commands, dir.path(), &[built.to_owned()])?;
-    examples::run(PAGE, bash.env("CGO_ENABLED", "0")).await?;
+    examples::run(&page, bash.env("CGO_ENABLED", "0")).await?;
     check_format(dir.path()).await
 }

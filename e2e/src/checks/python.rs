@@ -65,7 +65,7 @@ pub async fn check(is_full_run: bool) -> Result<()> {
         output(&mut lint),
         output(&mut types),
         pytest(&mut tests),
-        docs(&tools, built),
+        docs(workspace(), &tools, built),
     )?;
     Ok(())
 }
@@ -127,10 +127,11 @@ fn pin<'a>(project: &'a str, name: &str) -> Result<&'a str> {
     found.with_context(|| format!("pyproject.toml does not pin {name}"))
 }
 
-/// Runs the examples of the Python docs in a temporary directory.
-async fn docs(tools: &Tools, built: PathBuf) -> Result<()> {
-    let package = workspace().join(PACKAGE).display().to_string();
-    let commands = examples::read(PAGE, Target::Python)?.replace(&format!("./{PACKAGE}"), &package);
+/// Runs the examples of the Python docs in `root` in a temporary directory.
+pub async fn docs(root: &Path, tools: &Tools, built: PathBuf) -> Result<()> {
+    let page = root.join(PAGE);
+    let commands = examples::read(&page, Target::Python)?;
+    let commands = commands.replace("./node/", &format!("{}/node/", workspace().display()));
     let dir = tempfile::tempdir()?;
     let at = dir.path();
     let mut bash = examples::bash(&commands, at, &[built, tools.libraries().join("bin")])?;
@@ -140,7 +141,7 @@ async fn docs(tools: &Tools, built: PathBuf) -> Result<()> {
         .env("PIP_BREAK_SYSTEM_PACKAGES", "1")
         .env("PIP_NO_INDEX", "1")
         .env("PIP_FIND_LINKS", tools.dir.join("wheels"));
-    examples::run(PAGE, &mut bash).await
+    examples::run(&page, &mut bash).await
 }
 
 #[cfg(test)]

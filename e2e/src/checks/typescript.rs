@@ -1,6 +1,6 @@
 //! Checks the TypeScript package: formatting, lints, types, tests against a real member, and the examples in its docs.
 
-use crate::build::cargo::{NODE, compile};
+use crate::build::cargo::{NODE, compile, workspace};
 use crate::build::typescript::{ARCHIVE, QUIET_NPM, built, npm};
 use crate::checks::examples;
 use crate::docs::Target;
@@ -24,7 +24,7 @@ pub async fn check() -> Result<()> {
     tokio::try_join!(
         output(&mut lint),
         output(&mut tests),
-        docs(&package, &binaries)
+        docs(workspace(), &package, &binaries)
     )?;
     Ok(())
 }
@@ -35,9 +35,10 @@ pub async fn driver() -> Result<Vec<String>> {
     Ok(vec!["node".to_owned(), driver.display().to_string()])
 }
 
-/// Runs and type-checks the examples of the docs, in a new project that installs the archive.
-async fn docs(package: &Path, binaries: &Path) -> Result<()> {
-    let commands = examples::read(PAGE, Target::TypeScript)? + TYPE_CHECK;
+/// Runs and type-checks the examples of the docs in `root`, in a new project that installs the archive.
+pub async fn docs(root: &Path, package: &Path, binaries: &Path) -> Result<()> {
+    let page = root.join(PAGE);
+    let commands = examples::read(&page, Target::TypeScript)? + TYPE_CHECK;
     let dir = tempfile::tempdir()?;
     let project = dir.path().join("app");
     fs::create_dir(&project)?;
@@ -48,6 +49,6 @@ async fn docs(package: &Path, binaries: &Path) -> Result<()> {
     let path = [binaries.to_owned(), tools.join(".bin")];
     let mut bash = examples::bash(&commands, &project, &path)?;
     bash.envs(QUIET_NPM).env("npm_config_offline", "true");
-    examples::run(PAGE, &mut bash).await?;
+    examples::run(&page, &mut bash).await?;
     examples::check_manifest("docs/clients.md", "worker.yaml")
 }

@@ -1,10 +1,12 @@
 //! Checks that programs of the supported earlier releases keep working.
 //!
-//! `tools` compares the protocol and the clients, `kubernetes` the CRDs and charts, and `member` what a running member
-//! publishes.
+//! `tools` and `rust` compare the protocol and the clients, `kubernetes` the CRDs and charts, and `member` what a running member
+//! publishes. None of them sees behaviour, so `manual` also runs each release's examples.
 
 mod kubernetes;
+mod manual;
 pub mod member;
+mod rust;
 mod tools;
 
 use crate::build::baseline;
@@ -12,6 +14,8 @@ use crate::build::cargo::{NODE, compile};
 use crate::checks::nextest;
 use crate::process::output;
 use anyhow::{Result, ensure};
+pub use manual::check as check_manuals;
+pub use rust::check as check_crates;
 
 pub async fn check() -> Result<()> {
     let mut problems = Vec::new();
