@@ -125,7 +125,7 @@ async fn is_presented_by_all(store: &Store, certificate: &Certificate) -> bool {
     let Ok(clients) = store.client_of_each(&trusted).await else {
         return false;
     };
-    let asked = clients.into_iter().map(async |client| {
+    let asked = clients.into_iter().map(|client| async move {
         let client = client.with_deadline(POLL_INTERVAL);
         client.queue_stats(stats()).await
     });
