@@ -63,7 +63,8 @@ impl SnapshotReceiver {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
-        self.file.write_at(Step::ChunkWrite, chunk, offset)?;
+        let written = self.file.write_at(Step::ChunkWrite, chunk, offset);
+        self.restart_unless(written)?;
         self.received += chunk.len() as u64;
         Ok(())
     }
@@ -74,7 +75,10 @@ impl SnapshotReceiver {
         if self.received != self.bytes_total {
             bail_corrupt!("{} of {} bytes received", self.received, self.bytes_total);
         }
-        self.file.sync(Step::TransferSync)?;
+        let synced = self.file.sync(Step::TransferSync);
+        self.restart_unless(synced)?;
+        // Drops the cached pages, so that the check below reads from the disk.
+        rustix::fs::fadvise(self.file.file(), 0, None, rustix::fs::Advice::DontNeed)?;
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());
         let checked = opened.and_then(|handle| {
             let (found, announced) = (&handle.id, &self.id);
@@ -90,6 +94,11 @@ impl SnapshotReceiver {
             self.restart()?;
         }
         snapshots.arrived(&self.path, checked?)
+    }
+
+    /// Linux reports a write-back error only once, so a second sync of the same bytes would prove nothing.
+    fn restart_unless(&mut self, result: io::Result<()>) -> io::Result<()> {
+        result.or_else(|error| self.restart().and(Err(error)))
     }
 
     fn restart(&mut self) -> io::Result<()> {

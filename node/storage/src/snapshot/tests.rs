@@ -7,6 +7,8 @@ use bytes::Bytes;
 
 use super::ballast::BALLAST;
 use super::*;
+use crate::step::FileOp;
+use crate::step::watch::{Watcher, watch};
 use state::commands::{Action, Command};
 use state::legacy::LegacyCreate;
 use state::model::{Limits, NewTask, PayloadFacts, TaskState, UniqueKey};
@@ -423,6 +425,33 @@ fn an_interrupted_transfer_resumes_even_after_a_restart() {
         (handle.id.as_str(), handle.position())
     );
     assert!(load(&published, Limits::default()).is_ok());
+}
+
+/// Linux reports a write-back error once, and may keep the unwritten pages in its cache.
+#[test]
+fn a_transfer_starts_over_after_a_failed_write_or_sync() {
+    struct Fails(Step);
+    impl Watcher for Fails {
+        fn before(&self, step: Step, _: FileOp<'_>) -> io::Result<()> {
+            (step != self.0)
+                .then_some(())
+                .ok_or(rustix::io::Errno::IO.into())
+        }
+        fn after(&self, _: Step, _: FileOp<'_>, _: bool) {}
+    }
+    let (_dir, leader) = directory();
+    let handle = cut(&leader, &world());
+    let bytes = handle.read_at(0, usize::MAX).expect("read");
+    for step in [Step::ChunkWrite, Step::TransferSync] {
+        let (dir, follower) = directory();
+        let begin = || SnapshotReceiver::begin(&follower, &handle.id, handle.bytes).expect("begun");
+        let mut receiver = begin();
+        receiver.write(0, &bytes[..100]).expect("written");
+        let _failing = watch(dir.path(), Arc::new(Fails(step)));
+        let written = receiver.write(100, &bytes[100..]);
+        assert!(written.and_then(|()| receiver.finish(&follower)).is_err());
+        assert_eq!(begin().received(), 0, "{step:?}");
+    }
 }
 
 #[test]
