@@ -48,12 +48,15 @@ pub async fn download(
     Ok(manifest)
 }
 
-/// Gives the file its final name. A hard link fails if the name exists already, unlike a rename.
+/// Gives the file its final name. Not every file system has hard links, or a rename that refuses to overwrite. The
+/// `.partial` file keeps other downloads away.
 fn place(partial: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(partial, to).map_err(named(to))?;
+    if fs::symlink_metadata(to).is_ok() {
+        return Err(named(to)(io::ErrorKind::AlreadyExists.into()));
+    }
+    fs::rename(partial, to).map_err(named(to))?;
     let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty());
-    let synced = fs::remove_file(partial)
-        .and_then(|()| File::open(dir.unwrap_or(Path::new(".")))?.sync_all());
+    let synced = File::open(dir.unwrap_or(Path::new("."))).and_then(|dir| dir.sync_all());
     if synced.is_err() {
         let _ = fs::remove_file(to);
     }
@@ -62,4 +65,19 @@ fn place(partial: &Path, to: &Path) -> io::Result<()> {
 
 fn named(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// No file system links a directory, and some link no file either.
+    #[test]
+    fn a_download_is_placed_without_a_hard_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let (partial, to) = (dir.path().join("a.partial"), dir.path().join("a"));
+        fs::create_dir(&partial).unwrap();
+        place(&partial, &to).unwrap();
+        assert!(to.exists() && !partial.exists());
+    }
 }
