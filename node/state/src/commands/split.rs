@@ -82,6 +82,7 @@ impl State {
     /// For the promoted standby of a split: deletes all that it does not take over. Reports no payload effects.
     pub fn keep_only(&mut self, successor: &str, namespaces: &Namespaces) {
         self.set_ownership(self.ownership_or_all().of_successor(successor, namespaces));
+        self.drop_foreign_writes();
         let all = self.tables.namespaces.keys().copied();
         let others: Vec<NamespaceId> = all.filter(|id| !self.owns(*id)).collect();
         for id in others {

@@ -2,7 +2,7 @@
 
 use super::state::State;
 use crate::index::recent_writes;
-use crate::model::{Direction, LeaseTime, Part, WriteRow, charge};
+use crate::model::{Direction, LeaseTime, Part, WriteOutcome, WriteRow, charge};
 use limits::WRITE_RETENTION_MS;
 
 impl State {
@@ -28,13 +28,28 @@ impl State {
             if first.is_none_or(|row| expires_at(row) > self.now().lease_time_ms) {
                 return;
             }
-            let Some(row) = self.tables.records.writes.pop_front() else {
-                return;
-            };
-            self.change_hash(&row.row(), u128::wrapping_sub);
-            self.charge_write(Direction::Remove, &row);
-            self.record_index.recent_writes.remove_first(&row);
+            self.take_oldest_write();
         }
+    }
+
+    /// Drops the outcomes of the namespaces that the store does not own. A row names its namespace only if that is
+    /// charged for it. Of the other rows, a rejection may name a task or a key, so those go too.
+    pub(crate) fn drop_foreign_writes(&mut self) {
+        let rows = Vec::from_iter(std::iter::from_fn(|| self.take_oldest_write()));
+        for row in rows {
+            let is_rejection = matches!(row.outcome, WriteOutcome::Rejected(_));
+            if row.namespace.map_or(!is_rejection, |id| self.owns(id)) {
+                self.add_recent_write(row);
+            }
+        }
+    }
+
+    fn take_oldest_write(&mut self) -> Option<WriteRow> {
+        let row = self.tables.records.writes.pop_front()?;
+        self.change_hash(&row.row(), u128::wrapping_sub);
+        self.charge_write(Direction::Remove, &row);
+        self.record_index.recent_writes.remove_first(&row);
+        Some(row)
     }
 
     fn charge_write(&mut self, direction: Direction, row: &WriteRow) {

@@ -4,10 +4,10 @@ use super::schedules::{hourly, set, tick};
 use super::takeover::allow;
 use super::*;
 use crate::commands::{Drain, ScheduleChange};
-use crate::model::{Feature, Namespaces, Split};
+use crate::model::{Budget, ByResource, Feature, Namespaces, Split};
 use crate::query::{QueueCursor, QueueFilter, QueueScan};
 use crate::testing::golden::Golden;
-use crate::testing::records::put;
+use crate::testing::records::{put, write};
 
 fn namespaces(patterns: &[&str]) -> Namespaces {
     Namespaces::parse(patterns).unwrap()
@@ -126,6 +126,27 @@ fn a_moved_schedule_ticks_only_in_the_new_store() {
     let mut new = reload(&world.state);
     new.keep_only("s1", &namespaces(&["ns"]));
     assert_eq!(new.due_schedules(START_MS, 9, 1 << 20), [(name("ns"), row)]);
+}
+
+#[test]
+fn the_new_store_keeps_only_the_transaction_outcomes_of_its_namespaces() {
+    let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
+    let (bytes, member_id) = (1 << 20, 1);
+    world.one(Command::SetBudgets(ByResource::from_fn(|_| Budget {
+        bytes,
+        member_id,
+    })));
+    for namespace in ["ns", "other"] {
+        let mut write = write(namespace, Vec::new(), vec![put("k", "v")]);
+        write.namespace = name(namespace);
+        world.one(Command::Write(write));
+    }
+    let own = world.state.tables().records.writes[0].clone();
+    let mut new = reload(&world.state);
+    new.keep_only("s1", &namespaces(&["ns"]));
+    assert_eq!(Vec::from_iter(&new.tables().records.writes), [&own]);
+    assert_eq!(new.recent_write(&own.id), Some(&own));
+    assert_eq!(reload(&new).hash(), new.hash());
 }
 
 #[test]

@@ -11,7 +11,9 @@ use super::properties::{Checked, Pair, check};
 use crate::State;
 use crate::commands::{Command, Drain, Outcome, ScheduleChange};
 use crate::format::Row;
-use crate::model::{Level, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase};
+use crate::model::{
+    Level, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase, WriteOutcome, WriteRow,
+};
 use crate::testing::records::{acquire, delete, put, put_for, write};
 use crate::testing::{START_MS, World, name, reload};
 use crate::tests::schedules::{hourly, set};
@@ -169,7 +171,12 @@ fn promote(pair: &mut Pair) -> Checked {
     };
     let all = new.tables().rows().filter(|row| !store_wide(row));
     prop_assert_eq!(all.count(), rows_kept, "no row is orphaned");
-    prop_assert_eq!(&new.tables().records.writes, &old.tables().records.writes);
+    let is_kept = |row: &&WriteRow| match row.namespace {
+        Some(id) => new.owns(id),
+        None => !matches!(row.outcome, WriteOutcome::Rejected(_)),
+    };
+    let kept = old.tables().records.writes.iter().filter(is_kept);
+    prop_assert!(new.tables().records.writes.iter().eq(kept));
 
     if namespaces.covers(&name("ns")) {
         prop_assert!(pair.model.takeover == Takeover::Sealed);
