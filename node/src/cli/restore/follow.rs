@@ -21,12 +21,14 @@ use backup::layout::lineage;
 use backup::log::replay::RecoveryTarget;
 use backup::restore::RestoreSource;
 use limits::DRAIN_MS_MAX;
-use member::config::RestoreRequest;
+use member::config::{RestoreRequest, SHARED_CLUSTER_ID};
 use state::model::Namespaces;
 use storage::files::if_exists;
 use storage::log::Geometry;
 
 const NAMESPACES_FILE: &str = "namespaces";
+/// Stands in for the cluster id until the promotion. No successor record names it.
+const UNPROMOTED: &str = "unpromoted";
 
 #[derive(Debug, Clone, Args)]
 pub struct FollowArgs {
@@ -95,7 +97,10 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         drain_ms: duration::ms(args.standby.drain),
     });
     let volume = blank_volume(&args.data_dir)?;
-    dev::ensure_cluster_id(&args.data_dir)?;
+    // The id is drawn only now, so that a copy of a standby is another candidate in the bucket's election.
+    if args.standby.promote.is_some() {
+        dev::ensure_cluster_id(&args.data_dir)?;
+    }
     remember(&args.data_dir, &request.namespaces)?;
     let mut printed = String::new();
     let mut report = |status| {
@@ -106,7 +111,10 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     };
     let mut incarnation = 2;
     let facts = loop {
-        let config = dev::config(&args.data_dir, incarnation);
+        let mut config = dev::config(&args.data_dir, incarnation);
+        if config.member.cluster_id == SHARED_CLUSTER_ID {
+            config.member.cluster_id = UNPROMOTED.into();
+        }
         let budget = config.log_budget_bytes;
         let successor = disk::successor(&config, Geometry::for_budget(budget));
         match standby::fill(
