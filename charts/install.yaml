@@ -2352,15 +2352,33 @@ spec:
                       found:
                         description: The other stores that were found, at most 64.
                         items:
-                          description: A store that has backups under this cluster's name and namespace.
+                          description: A store in the bucket that has, or may have, this cluster's name and namespace.
                           properties:
                             clusterId:
                               description: Cluster ID of the predecessor.
                               maxLength: 63
                               type: string
+                            incarnation:
+                              default: 0
+                              description: Its latest incarnation.
+                              format: int32
+                              maximum: 65535
+                              minimum: 0
+                              type: integer
+                            lastIndex:
+                              default: 0
+                              description: A log index that the bucket had reached in that incarnation.
+                              format: int64
+                              maximum: 9007199254740991
+                              minimum: 0
+                              type: integer
                             lastWrite:
                               description: When it last wrote to the bucket, as of the search.
                               format: date-time
+                              type: string
+                            problem:
+                              description: Why it cannot be recovered or identified.
+                              maxLength: 512
                               type: string
                           required:
                           - clusterId
@@ -3253,6 +3271,10 @@ spec:
                     maxLength: 130
                     type: string
                 type: object
+              supersededBy:
+                description: Cluster ID of the store that has recovered this one from the bucket, while this one was not sealed. This is final.
+                maxLength: 63
+                type: string
               template:
                 description: What the running pods were rendered from. A newer operator keeps rendering them the same way.
                 properties:

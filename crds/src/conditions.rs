@@ -173,6 +173,8 @@ string_enum! {
         SearchingBucket,
         /// The bucket has several predecessors. List all but one in `backup.ignorePredecessors`.
         PredecessorAmbiguous,
+        /// The only predecessor has no usable backup, or its name is unknown.
+        PredecessorUnusable,
         /// The predecessor was seen writing, so this cluster never starts.
         PredecessorAlive,
         /// The requested backup is missing or corrupt.
@@ -261,6 +263,8 @@ string_enum! {
         DestinationUnavailable,
         /// Log shipping is enabled but failing.
         LogNotShipped,
+        /// A recovery from the bucket would fail.
+        NotRecoverable,
 
         // BackupVerified.
         /// The last restore test passed.
@@ -398,7 +402,10 @@ impl Reason {
                 | Self::MemoryLimitTooLow
                 | Self::RestoreRefused
                 | Self::PredecessorAmbiguous
+                | Self::PredecessorUnusable
                 | Self::PredecessorAlive
+                | Self::Superseded
+                | Self::LogUnreadable
                 | Self::AnotherSuccessor
                 | Self::AppNotReady
                 | Self::NothingToReplaceFrom

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub const PREDECESSORS_MAX: usize = 64;
+pub const PROBLEM_CHARS_MAX: usize = 512;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WhenRecreated {
@@ -13,7 +14,7 @@ pub enum WhenRecreated {
     Restore,
 }
 
-/// A store that has backups under this cluster's name and namespace.
+/// A store in the bucket that has, or may have, this cluster's name and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Predecessor {
@@ -22,6 +23,16 @@ pub struct Predecessor {
     pub cluster_id: String,
     /// When it last wrote to the bucket, as of the search.
     pub last_write: Time,
+    /// Its latest incarnation.
+    #[serde(default)]
+    pub incarnation: u16,
+    /// A log index that the bucket had reached in that incarnation.
+    #[serde(default)]
+    pub last_index: u64,
+    /// Why it cannot be recovered or identified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = PROBLEM_CHARS_MAX))]
+    pub problem: Option<String>,
 }
 
 /// The predecessor that `backup.whenRecreated: Restore` has chosen.

@@ -78,6 +78,10 @@ pub struct TaskStoreClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub successor: Option<String>,
+    /// Cluster ID of the store that has recovered this one from the bucket, while this one was not sealed. This is final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub superseded_by: Option<String>,
     /// The store namespaces that this store serves, and where the others have moved. Set once it has taken part in a
     /// split.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -59,6 +59,14 @@ spec:
             summary: {{ include "taskstore.store" "has never completed a restore test." }}
             description: The BackupVerified condition of the TaskStoreCluster shows what the test is waiting for.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreBackupNeverVerified") }}
+        - alert: TaskStoreNotRecoverable
+          expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="BackupReady",reason="NotRecoverable"}) > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "could not be recovered from its bucket." }}
+            description: The BackupReady condition of the TaskStoreCluster names the object, key or permission.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreNotRecoverable") }}
         - alert: TaskStoreBackupConflict
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupConflict"}) > 0
           for: 1m

@@ -239,9 +239,11 @@ tests:
       - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="new",condition="Quorate",status="False",reason="NotInitialized"}', values: 1x5}
       - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="lost",condition="Quorate",status="False",reason="QuorumLost"}', values: 1x5}
       - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="empty",condition="BackupConflict",status="True",reason="PredecessorFound"}', values: 1x5}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="expired",condition="BackupReady",status="False",reason="NotRecoverable"}', values: 1x5}
     promql_expr_test:
       - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
         eval_time: 4m
         exp_samples:
           - {labels: '{alertname="TaskStoreQuorumLost", taskstore_dev_cluster="lost"}', value: 1}
           - {labels: '{alertname="TaskStoreBackupConflict", taskstore_dev_cluster="empty"}', value: 1}
+          - {labels: '{alertname="TaskStoreNotRecoverable", taskstore_dev_cluster="expired"}', value: 1}

@@ -5,7 +5,7 @@
 //!   ─▶ volume: blank? wait for format ─▶ startup checks ─▶ load state ─▶ Raft ─▶ peer port
 //!   ─▶ caught up (a new store also sets its feature level) ─▶ ready ─▶ …
 //! SIGTERM ─▶ not ready ─▶ transfer leadership ─▶ keep serving during the shutdown delay
-//!   ─▶ drain in-flight requests ─▶ close the log
+//!   ─▶ drain in-flight requests ─▶ ship the rest of the log ─▶ close it
 //! ```
 //!
 //! If the disk is rejected, the process stays up without Raft, so that the operator can query the reason.
@@ -248,6 +248,8 @@ async fn run_lifecycle(
         step_down(member, &running, shutdown).await;
     }
     service.gate().close();
+    let raft_ended = CancellationToken::new();
+    let shipping = tokio::spawn(member.shipping.finish(running.clone(), raft_ended.clone()));
     ports.drain_clients().await;
     disk_usage.abort();
     takeover.abort();
@@ -259,6 +261,8 @@ async fn run_lifecycle(
     }
     consensus.shutdown().await;
     let _ = peer_server.await;
+    raft_ended.cancel();
+    let _ = shipping.await;
     if let Err(error) = host::thread::spawn_blocking(move || log.close()).await {
         fatal("cannot close the log", error);
     }

@@ -120,6 +120,16 @@ impl BackupName {
         BackupName(format!("{CHAIN}{index}"))
     }
 
+    /// Like `of_chain`, for a backup that replaces an unusable one, which may have the same index.
+    pub fn of_repair(index: u64, now_ms: u64) -> BackupName {
+        BackupName(format!("{CHAIN}{index}-{now_ms}"))
+    }
+
+    /// The last log index of a backup that starts a chain.
+    pub fn chain_index(&self) -> Option<u64> {
+        self.0.strip_prefix(CHAIN)?.split('-').next()?.parse().ok()
+    }
+
     pub fn begins_chain(&self) -> bool {
         self.0.starts_with(CHAIN)
     }

@@ -18,7 +18,6 @@ use object_store::{
 };
 
 use crate::bucket::Bucket;
-use crate::encryption::keys::Keys;
 use crate::error::Access;
 
 /// Delay before each object of a slow listing.
@@ -29,11 +28,6 @@ pub const TIMEOUT: Duration = Duration::from_millis(50);
 impl Bucket {
     pub fn with_timeout(mut self, timeout: Duration) -> Bucket {
         self.timeout = timeout;
-        self
-    }
-
-    pub fn with_keys(mut self, keys: Keys) -> Bucket {
-        self.keys = keys;
         self
     }
 }

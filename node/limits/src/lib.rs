@@ -229,12 +229,13 @@ pub const RESTORE_MS_MAX: u64 = BACKUP_MS_MAX;
 pub const BACKUP_SEGMENT_BYTES: usize = scaled(4 << 20);
 pub const BACKUP_SEGMENT_BYTES_MAX: usize = BACKUP_SEGMENT_BYTES + ENTRY_BYTES_MAX + (64 << 10);
 pub const BACKUP_SEGMENT_HEAD_BYTES_MAX: usize = 4 << 10;
-/// Segments whose positions are held in memory at a time, 8 bytes each.
+/// Segments whose positions are held in memory at a time, 16 bytes each.
 pub const BACKUP_SEGMENTS_KNOWN_MAX: usize = 1 << 20;
 /// Segments that are deleted in one call. Their full names are held in memory.
 pub const BACKUP_SEGMENTS_DELETED_MAX: usize = 20_000;
-/// Segments that a replay prefetches. With fewer it would mostly wait for a distant bucket.
-pub const BACKUP_SEGMENTS_FETCHED_MAX: usize = 4;
+/// Segments that a replay prefetches, and their total size. With fewer it would mostly wait for a distant bucket.
+pub const BACKUP_SEGMENTS_FETCHED_MAX: usize = 64;
+pub const BACKUP_SEGMENT_BYTES_FETCHED_MAX: u64 = 4 * BACKUP_SEGMENT_BYTES as u64;
 /// Segments of parallel chains that a replay tries where one chain ends. Retention keeps as many before the oldest
 /// backup.
 pub const BACKUP_SEGMENTS_BESIDE_MAX: usize = 8;

@@ -42,6 +42,7 @@ pub use self::restore::Restore;
 use self::running::Running;
 use self::shipping::Shipping;
 use self::takeover::Takeover;
+use backup::predecessors::Strangers;
 use limits::BufferPlan;
 use raft::transport::tls::TlsStore;
 use service::Service;
@@ -61,6 +62,7 @@ pub struct Member {
     pub restore: Restore,
     pub backups: Backups,
     pub shipping: Shipping,
+    pub strangers: Strangers,
     takeover: Takeover,
     /// Serializes changes of the fence.
     fencing: Mutex<()>,
@@ -84,6 +86,7 @@ impl Member {
             restore: Restore::new(),
             backups: Backups::default(),
             shipping: Shipping::default(),
+            strangers: Strangers::default(),
             takeover: Takeover::default(),
             fencing: Mutex::default(),
             running: OnceLock::new(),

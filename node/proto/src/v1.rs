@@ -847,6 +847,12 @@ pub struct FindPredecessorsRequest {
     /// Cluster ids to leave out.
     #[prost(string, repeated, tag = "3")]
     pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The store is about to start empty, so a member without data writes its record too.
+    #[prost(bool, tag = "4")]
+    pub starts_empty: bool,
+    /// The caller reads `Predecessor.problem`. Otherwise such a predecessor fails the call.
+    #[prost(bool, tag = "5")]
+    pub accepts_problems: bool,
 }
 impl ::prost::Name for FindPredecessorsRequest {
     const NAME: &'static str = "FindPredecessorsRequest";
@@ -862,6 +868,9 @@ impl ::prost::Name for FindPredecessorsRequest {
 pub struct FindPredecessorsResponse {
     #[prost(message, repeated, tag = "1")]
     pub predecessors: ::prost::alloc::vec::Vec<Predecessor>,
+    /// The member has written its store's record. Earlier versions write none, and search slowly.
+    #[prost(bool, tag = "2")]
+    pub recorded: bool,
 }
 impl ::prost::Name for FindPredecessorsResponse {
     const NAME: &'static str = "FindPredecessorsResponse";
@@ -880,6 +889,14 @@ pub struct Predecessor {
     /// When it last wrote to the bucket, by the bucket's clock.
     #[prost(uint64, tag = "2")]
     pub last_write_ms: u64,
+    /// Its latest incarnation, and a log index that the bucket has reached in it.
+    #[prost(uint32, tag = "3")]
+    pub incarnation: u32,
+    #[prost(uint64, tag = "4")]
+    pub last_index: u64,
+    /// Why it cannot be recovered or identified. Empty if it can.
+    #[prost(string, tag = "5")]
+    pub problem: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Predecessor {
     const NAME: &'static str = "Predecessor";
@@ -996,6 +1013,9 @@ pub struct LogShipped {
     /// Cluster id of the store that the bucket names as the successor of this whole store. Read with each heartbeat.
     #[prost(string, tag = "10")]
     pub successor: ::prost::alloc::string::String,
+    /// Why a restore from the bucket would fail. The member checks that every two minutes, and when its keys change.
+    #[prost(string, tag = "11")]
+    pub unrecoverable: ::prost::alloc::string::String,
 }
 impl ::prost::Name for LogShipped {
     const NAME: &'static str = "LogShipped";
@@ -1005,6 +1025,33 @@ impl ::prost::Name for LogShipped {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.LogShipped".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShipLogAtStopRequest {
+    #[prost(message, optional, tag = "1")]
+    pub destination: ::core::option::Option<BackupDestination>,
+}
+impl ::prost::Name for ShipLogAtStopRequest {
+    const NAME: &'static str = "ShipLogAtStopRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ShipLogAtStopRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ShipLogAtStopRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShipLogAtStopResponse {}
+impl ::prost::Name for ShipLogAtStopResponse {
+    const NAME: &'static str = "ShipLogAtStopResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ShipLogAtStopResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ShipLogAtStopResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

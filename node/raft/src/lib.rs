@@ -33,6 +33,8 @@ pub const QUIET: &str = "openraft=warn,openraft::core::heartbeat=error";
 
 /// The target of the trace event when a member becomes the leader, and when its membership changes while it leads.
 pub const LEADING: &str = "raft::leading";
+/// The target of the trace event when a leader begins to change the voters.
+pub const SETTING_VOTERS: &str = "raft::setting_voters";
 
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -80,6 +80,11 @@ pub async fn change(
             ChangeError::Rejected(format!("{what}: {reason}"))
         })?;
     }
+    if let (Change::SetVoters(voters), [_]) = (&change, &before.membership().get_joint_config()[..])
+    {
+        let voters = Vec::from_iter(voters.iter().map(|voter| voter.0));
+        tracing::trace!(target: crate::SETTING_VOTERS, ?voters);
+    }
     match raft
         .change_membership_if(members, false, preconditions(guard))
         .await

@@ -198,6 +198,10 @@ impl StoreDir {
         })
     }
 
+    pub fn path(&self) -> &Path {
+        &self.directory
+    }
+
     /// Syncs the directory entries, which after a kill may exist only in the page cache. Otherwise a power loss could
     /// remove a snapshot after the log that it covers was purged.
     fn sync_names(&self) -> io::Result<()> {

@@ -2,6 +2,7 @@
 //! connects once and sends one request.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::SERVER_NAME;
 use rustls::pki_types::ServerName;
@@ -11,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::removed::set_voters;
-use crate::support::{Cluster, TIMEOUT};
+use crate::support::{Cluster, TIMEOUT, create, new_bucket, run_restore};
 
 const TASKS: &str = "/v1/namespaces/shop/queues/mail/tasks";
 
@@ -101,6 +102,45 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
     }
     cluster.terminate(removed);
     assert_eq!(cluster.exit(removed, TIMEOUT).await.code(), Some(0));
+}
+
+/// As when a namespace is deleted. The member that ships the log is killed, so the others must do it.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_stop_together_ship_every_acknowledged_write() {
+    let (mut cluster, bucket) = (Cluster::serving(3).await, new_bucket());
+    cluster.make_leader(1).await;
+    cluster.ship(bucket.destination()).await;
+    for index in 0..3 {
+        let destination = Some(bucket.destination());
+        let mut admin = cluster.admin(index).await;
+        admin
+            .ship_log_at_stop(v1::ShipLogAtStopRequest { destination })
+            .await
+            .unwrap();
+    }
+    cluster.kill(0);
+    let client = cluster
+        .client(&[1, 2])
+        .with_deadline(Duration::from_secs(5));
+    let mut acknowledged = 0;
+    while client
+        .create(create(&format!("t-{acknowledged}")))
+        .await
+        .is_ok()
+    {
+        acknowledged += 1;
+        if acknowledged == 50 {
+            (1..3).for_each(|index| cluster.terminate(index));
+        }
+    }
+    for index in 1..3 {
+        assert_eq!(cluster.exit(index, TIMEOUT).await.code(), Some(0));
+    }
+    let restored = run_restore(&bucket, &tempfile::tempdir().unwrap(), &["--json"]).json();
+    assert!(
+        restored["tasks"].as_u64() >= Some(acknowledged.max(50)),
+        "{acknowledged}: {restored}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,7 @@
 //! Tests rolling updates under load, from earlier releases to this one and back.
 
+mod buckets;
+
 use std::sync::Arc;
 use std::time::Duration;
 

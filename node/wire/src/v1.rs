@@ -374,7 +374,8 @@ pub mod admin_client {
             self.inner.unary(req, path, codec).await
         }
         /// Searches a destination for other stores with this store's Kubernetes name and namespace. A member without data
-        /// first checks the destination, so that an empty result shows that its store may start empty.
+        /// first checks the destination, so that an empty result shows that its store may start empty. A member with data also
+        /// writes its store's record.
         pub async fn find_predecessors(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::FindPredecessorsRequest>,
@@ -425,6 +426,32 @@ pub mod admin_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "ShipLog"));
             self.inner.server_streaming(req, path, codec).await
+        }
+        /// Names the destination to which this member ships the rest of its log when it stops gracefully. A request without
+        /// a destination unsets it. It does not survive a restart.
+        pub async fn ship_log_at_stop(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ShipLogAtStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ShipLogAtStopResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/ShipLogAtStop",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "ShipLogAtStop"));
+            self.inner.unary(req, path, codec).await
         }
         /// Applies backup retention to this cluster's lineage. Never deletes the newest backup.
         pub async fn prune_backups(
@@ -673,7 +700,8 @@ pub mod admin_server {
             tonic::Status,
         >;
         /// Searches a destination for other stores with this store's Kubernetes name and namespace. A member without data
-        /// first checks the destination, so that an empty result shows that its store may start empty.
+        /// first checks the destination, so that an empty result shows that its store may start empty. A member with data also
+        /// writes its store's record.
         async fn find_predecessors(
             &self,
             request: tonic::Request<crate::v1::FindPredecessorsRequest>,
@@ -696,6 +724,17 @@ pub mod admin_server {
             &self,
             request: tonic::Request<crate::v1::ShipLogRequest>,
         ) -> std::result::Result<tonic::Response<Self::ShipLogStream>, tonic::Status>;
+        /// Names the destination to which this member ships the rest of its log when it stops gracefully. A request without
+        /// a destination unsets it. It does not survive a restart.
+        async fn ship_log_at_stop(
+            &self,
+            request: tonic::Request<crate::v1::ShipLogAtStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ShipLogAtStopResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("ship_log_at_stop is not implemented"))
+        }
         /// Applies backup retention to this cluster's lineage. Never deletes the newest backup.
         async fn prune_backups(
             &self,
@@ -1405,6 +1444,51 @@ pub mod admin_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/ShipLogAtStop" => {
+                    #[allow(non_camel_case_types)]
+                    struct ShipLogAtStopSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<crate::v1::ShipLogAtStopRequest>
+                    for ShipLogAtStopSvc<T> {
+                        type Response = crate::v1::ShipLogAtStopResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ShipLogAtStopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::ship_log_at_stop(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ShipLogAtStopSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

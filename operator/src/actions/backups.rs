@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
 use crate::world::backups::Call;
-use crate::world::short;
+use crate::world::{list, short};
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
@@ -22,7 +22,7 @@ described_enum! {
             .no_event().tracked_in_memory();
 
         FindPredecessors(call: Call) => ActionInfo::new("FindPredecessors",
-            format!("search the bucket for predecessors from {}", short(call.member)), "the search changes nothing")
+            format!("search the bucket for predecessors from {}", short(call.member)), "it writes only the store's own record")
             .no_event().tracked_in_memory();
 
         /// Creates a TaskStoreBackup for a scheduled or safety backup.
@@ -82,6 +82,9 @@ described_enum! {
                 "log shipping is idempotent, even from two members at once").tracked_in_memory()
         };
 
+        ShipAtStop(call: Call, members: Vec<MemberId>) =>
+            ActionInfo::new("ShipLogAtStop", format!("let {} ship the log when they stop", list(members)),
+                "log shipping is idempotent, even from several members at once").no_event().tracked_in_memory();
         StopShipping(call: Call) => ActionInfo::new("StopShipping",
             format!("stop shipping log from {}", short(call.member)), "the spec was rechecked").tracked_in_memory();
     }

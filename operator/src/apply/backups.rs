@@ -21,7 +21,7 @@ use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
 use crate::world::Rejected;
-use crate::world::backups::Call;
+use crate::world::backups::{Call, Subject};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
@@ -37,6 +37,8 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 destination: Some(destination(policy)),
                 store: format!("{}/{}", namespace.name, scope.name()),
                 ignored: policy.ignore_predecessors.clone(),
+                starts_empty: matches!(call.subject, Subject::Record(_)),
+                accepts_problems: true,
             });
         }
         BackupAction::Write {
@@ -78,6 +80,13 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 heartbeat: policy.restores_when_recreated(),
             };
             prepare(scope, call)?.ship(request, others(scope, call));
+        }
+        BackupAction::ShipAtStop(call, members) => {
+            let pods = members.iter().filter_map(|it| scope.observed.pod_of(*it));
+            prepare(scope, call)?.ship_at_stop(
+                destination(policy(scope)?),
+                pods.filter_map(target).collect(),
+            );
         }
         BackupAction::StopShipping(call) => {
             prepare(scope, call)?.stop_shipping(others(scope, call))

@@ -234,7 +234,8 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
         }
         Leaf::Member(member) => {
             let name = names::member_tls_name(&scope.cluster_id, member);
-            (vec![name], Default::default())
+            // A Secret that a backup tool has restored names the lost store.
+            (vec![name.clone()], [name].into())
         }
     };
     let found = read(scope, &leaf.secret(cluster)).await?;

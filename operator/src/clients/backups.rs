@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::TaskStoreBackupStatus;
-use crds::predecessor::{PREDECESSORS_MAX, Predecessor};
+use crds::predecessor::PREDECESSORS_MAX;
 use futures::future::join_all;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_wire::admin::{self, ClientTls};
 use taskstore_wire::v1;
 use tokio::time::Instant;
@@ -21,13 +20,13 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
-use super::report::timestamp;
+use super::report::{predecessor, timestamp};
 use super::streams::Target;
 use crate::by_cluster::ByCluster;
 use crate::clock;
 use crate::world::Key;
 use crate::world::backups::{
-    BackupProgress, Call, DestinationCheck, Failure, PruneResult, Reply, Request, Requests,
+    BackupProgress, Call, DestinationCheck, Failure, Found, PruneResult, Reply, Request, Requests,
     Shipping,
 };
 
@@ -107,19 +106,19 @@ impl PendingRequest {
     }
 
     pub fn search(self, request: v1::FindPredecessorsRequest) {
-        let slot: Slot<Vec<Predecessor>> = |known| &mut known.search;
+        let slot: Slot<Found> = |known| &mut known.search;
         self.send(slot, move |mut client, _| async move {
             let response = with_timeout(LISTING_TIMEOUT, client.find_predecessors(request)).await;
             let response = response.map_err(|status| match status.code() {
                 Code::Unimplemented => Status::unimplemented("spec.image is too old for this"),
                 _ => status,
             })?;
-            let found = response.into_inner().predecessors.into_iter();
-            let found = found.take(PREDECESSORS_MAX).map(|it| Predecessor {
-                cluster_id: it.cluster_id,
-                last_write: Time(timestamp(it.last_write_ms).unwrap_or_default()),
-            });
-            Ok(found.collect())
+            let response = response.into_inner();
+            let found = response.predecessors.into_iter().take(PREDECESSORS_MAX);
+            Ok(Found {
+                predecessors: found.map(predecessor).collect(),
+                is_recorded: response.recorded,
+            })
         });
     }
 
@@ -173,11 +172,26 @@ impl PendingRequest {
         });
     }
 
+    /// Tells these members where to ship the rest of their log when they stop.
+    pub fn ship_at_stop(self, destination: v1::BackupDestination, members: Vec<Target>) {
+        let (slot, tls): (Slot<()>, _) = (|known| &mut known.at_stop, self.tls.clone());
+        self.send(slot, move |_, _| async move {
+            set_stop_destination(&members, &tls, Some(destination)).await
+        });
+    }
+
     pub fn stop_shipping(self, others: Vec<Target>) {
         let slot: Slot<Shipping> = |known| &mut known.shipping;
-        let tls = self.tls.clone();
+        let (tls, all) = (
+            self.tls.clone(),
+            [&others[..], std::slice::from_ref(&self.target)].concat(),
+        );
+        self.client
+            .with(&self.key, |tracker| tracker.known.at_stop = None);
         self.send(slot, move |mut client, _| async move {
             end_shipping(&others, &tls).await;
+            // A member that misses this ships once more.
+            let _ = set_stop_destination(&all, &tls, None).await;
             let nowhere = v1::ShipLogRequest::default();
             with_timeout(OPEN_TIMEOUT, client.ship_log(nowhere)).await?;
             Ok(Shipping::default())
@@ -287,6 +301,23 @@ async fn end_shipping(members: &[Target], tls: &ClientTls) {
         with_timeout(DIAL_TIMEOUT, client.ship_log(nowhere)).await
     });
     join_all(stops).await;
+}
+
+/// Tries every member, and returns the first error.
+async fn set_stop_destination(
+    members: &[Target],
+    tls: &ClientTls,
+    destination: Option<v1::BackupDestination>,
+) -> Result<(), Status> {
+    let request = v1::ShipLogAtStopRequest { destination };
+    let calls = members.iter().map(|member| async {
+        let mut client = dial(member, tls.clone()).await?;
+        match with_timeout(DIAL_TIMEOUT, client.ship_log_at_stop(request.clone())).await {
+            Err(status) if status.code() != Code::Unimplemented => Err(status),
+            _ => Ok(()),
+        }
+    });
+    join_all(calls).await.into_iter().collect()
 }
 
 /// Reports problems immediately, and progress once a minute.

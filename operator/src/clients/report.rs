@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crds::backup::BackupPhase;
 use crds::destination::Lineage;
+use crds::predecessor::{PROBLEM_CHARS_MAX, Predecessor};
 use crds::status::{Health, LogId, Membership, Restored};
 use crds::time::RestoreUpto;
 use crds::time::whole_seconds;
@@ -226,7 +227,19 @@ impl Shipping {
             behind: Duration::from_millis(message.behind_ms),
             from: rounded_up(message.chain_from_ms),
             successor: Some(message.successor).filter(|id| !id.is_empty()),
+            unrecoverable: Some(message.unrecoverable).filter(|it| !it.is_empty()),
         }
+    }
+}
+
+pub fn predecessor(found: v1::Predecessor) -> Predecessor {
+    let problem: String = found.problem.chars().take(PROBLEM_CHARS_MAX).collect();
+    Predecessor {
+        last_write: Time(timestamp(found.last_write_ms).unwrap_or_default()),
+        incarnation: u16::try_from(found.incarnation).unwrap_or(u16::MAX),
+        last_index: found.last_index,
+        problem: Some(problem).filter(|it| !it.is_empty()),
+        cluster_id: found.cluster_id,
     }
 }
 

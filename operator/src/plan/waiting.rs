@@ -343,11 +343,29 @@ described_enum! {
              spec.backup.ignorePredecessors", predecessors(found),
         ));
 
-        OwnPredecessor(claim: String) => wait(Reason::AdoptionBlocked, format!(
-            "the bucket has backups under this cluster's own ID, but none of its data volumes is left; to recover \
-             them, delete this cluster, label PVC {claim} taskstore.dev/retired=true, and apply the manifest again",
+        UnusablePredecessor(found: Predecessor) => wait(Reason::PredecessorUnusable, format!(
+            "cannot recover cluster {}; to start without it, list it in spec.backup.ignorePredecessors; to start from \
+             older data, delete this cluster and create a TaskStoreRestore",
+            predecessors(std::slice::from_ref(found)),
         ));
-
+        OwnPredecessor(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+            "the bucket has a store with this cluster's own ID, but none of its data volumes is left; to recover it, \
+             delete this cluster, label its PVCs ({}) taskstore.dev/retired=true, and apply the manifest again",
+            claims.join(", "),
+        ));
+        /// With `is_own`, a store with the cluster's own ID may have served on them.
+        BlankVolumes { claims: Vec<String>, is_own: bool } => wait(Reason::AdoptionBlocked, format!(
+            "the PVCs of a store with this name ({}) are empty, as after a restore without volume data; to get its \
+             data, delete this cluster and create a TaskStoreRestore; to start empty, {}label the PVCs \
+             taskstore.dev/retired=true",
+            claims.join(", "), if *is_own { "recreate this cluster and " } else { "" },
+        ));
+        VolumesBehindBucket { claims: Vec<String>, newer: Vec<Predecessor> } => wait(Reason::AdoptionBlocked, format!(
+            "the bucket has data that the PVCs lack, of {}; to recover from the bucket, label the PVCs \
+             taskstore.dev/retired=true; to start from the PVCs, set spec.recovery.fromClaims to [{}]; a rehearsal \
+             belongs in spec.backup.ignorePredecessors",
+            predecessors(newer), claims.join(", "),
+        ));
         PredecessorAlive(cluster_id: String) => wait(Reason::PredecessorAlive, format!(
             "cluster {cluster_id} has this name and namespace, and was seen writing to the bucket, so this cluster \
              will not start; once that store is gone, delete this cluster and apply it again",

@@ -88,6 +88,9 @@ pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> 
         return no(Reason::InvalidSpec, message);
     }
     match (&readiness.validation, &readiness.unshipped) {
+        (Validation::Accepted, _) if let Some(message) = &readiness.unrecoverable => {
+            no(Reason::NotRecoverable, message)
+        }
         (Validation::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
         (Validation::Accepted, None) => {
             let what = match policy.log_shipping {

@@ -249,10 +249,16 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     if let Some(rejected) = waiting.find(|wait| wait.reason() == Reason::RestoreRefused) {
         return rejected.info().condition;
     }
-    if let Some(stalled) = stalled(view) {
+    let superseded = || notices::superseded(status).filter(|_| !view.is_hibernated());
+    if let Some(stalled) = stalled(view).or_else(superseded) {
         return stalled;
     }
     let waits: Vec<String> = plan.waiting.iter().map(Waiting::message).collect();
+    let mut reasons = plan.waiting.iter().map(Waiting::reason);
+    // A store that waits for a decision before its first start stays Stalled, however long that takes.
+    if let Some(reason) = reasons.find(|it| it.needs_intervention() && status.identity.is_none()) {
+        return yes(reason, waits.join("; "));
+    }
     let operation = plan.progress.operation.as_ref();
     if let Some(operation) = operation
         && let Some(deadline) = &operation.deadline

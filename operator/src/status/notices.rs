@@ -16,29 +16,31 @@ pub fn all(
             ConditionType::Unprotected,
             unprotected(view.cluster, status),
         ),
-        (ConditionType::BackupConflict, backup_conflict(view, status)),
+        (
+            ConditionType::BackupConflict,
+            superseded(status).or_else(|| backup_conflict(status)),
+        ),
         (ConditionType::FeatureLevelHeld, level_held(status)),
     ]
 }
 
-fn backup_conflict(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<Condition> {
-    let policy = view
-        .cluster
-        .spec
-        .backup
+/// Describes a store that serves beside its successor.
+pub fn superseded(status: &TaskStoreClusterStatus) -> Option<Condition> {
+    let successor = status
+        .superseded_by
         .as_ref()
         .filter(|_| status.successor.is_none())?;
-    let shipped = view.observed.backups.requests.shipped();
-    // A store that allows takeover seals itself instead.
-    if let Some(successor) = shipped
-        .and_then(|it| it.successor.as_ref())
-        .filter(|_| !policy.allow_takeover)
-    {
-        let message = format!(
-            "cluster {successor} has recovered this store from the bucket, so tasks may run in both; move the clients \
-             to that cluster, and hibernate this one"
-        );
-        return Some(yes(Reason::Superseded, message));
+    let message = format!(
+        "cluster {successor} has recovered this store from the bucket, so tasks may run in both; move the clients to \
+         that cluster, and hibernate this one"
+    );
+    Some(yes(Reason::Superseded, message))
+}
+
+fn backup_conflict(status: &TaskStoreClusterStatus) -> Option<Condition> {
+    // Before a store starts, Progressing reports what the search has found.
+    if status.identity.is_none() || status.successor.is_some() {
+        return None;
     }
     let found = &status.backup.as_ref()?.predecessors.as_ref()?.found;
     let message = format!(

@@ -39,9 +39,10 @@ pub struct Backup {
 pub struct Requests {
     pub check: Option<Request<DestinationCheck>>,
     pub backup: Option<Request<BackupProgress>>,
-    pub search: Option<Request<Vec<Predecessor>>>,
+    pub search: Option<Request<Found>>,
     pub prune: Option<Request<PruneResult>>,
     pub shipping: Option<Request<Shipping>>,
+    pub at_stop: Option<Request<()>>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -80,6 +81,8 @@ pub enum Subject {
     },
     /// Which predecessors the bucket contains. The value is a hash of the settings that the result depends on.
     Predecessors(String),
+    /// The same search, which also writes the record of a store that is about to start empty.
+    Record(String),
     Backup {
         location: String,
         uid: String,
@@ -95,6 +98,12 @@ pub enum Subject {
         location: String,
         bytes_per_second_max: Option<String>,
         has_heartbeat: bool,
+    },
+    /// Where members ship the rest of their log when they stop. A member forgets that when it restarts, so `pods` is a
+    /// hash of the containers.
+    LogAtStop {
+        location: String,
+        pods: String,
     },
     NoLog,
 }
@@ -121,6 +130,13 @@ pub struct DestinationCheck {
     /// Highest incarnation in the bucket, of this cluster or of one restored from it. 0 if there is none.
     pub incarnation_max: u16,
     pub at: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Found {
+    pub predecessors: Vec<Predecessor>,
+    /// The member has written its store's record. Earlier versions write none, and search too slowly to do it often.
+    pub is_recorded: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -164,6 +180,8 @@ pub struct Shipping {
     pub from: Option<Timestamp>,
     /// The cluster that the bucket names as this store's successor. Known only with heartbeats.
     pub successor: Option<String>,
+    /// Why a restore from the bucket would fail.
+    pub unrecoverable: Option<String>,
 }
 
 impl Backups {

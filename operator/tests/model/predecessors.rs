@@ -2,7 +2,9 @@
 //! runs a recovery with every fault at every effect.
 
 use crds::ConditionType::{BackupConflict, Progressing, Quorate, Ready, Stalled};
+use crds::predecessor::WhenRecreated;
 use operator::actions::{Action, BackupAction, MemberAction};
+use operator::world::VolumeState;
 use operator::world::standby::Blocker;
 
 use crate::standby::{assert_promoted, condition};
@@ -81,6 +83,79 @@ fn retained_volumes_and_a_restore_take_precedence() {
     restored.bucket.predecessors = vec![id];
     restored.run();
     assert_eq!(recovered_from(&restored), None);
+}
+
+/// A store with `whenRecreated: Restore` that is in its bucket, and its cluster id.
+fn backed_up() -> (World, String) {
+    let mut world = World::new();
+    world.create_recovering(&[]);
+    world.run();
+    let id = world.uid();
+    (world, id)
+}
+
+fn retire_all(world: &mut World) {
+    for member in Vec::from_iter(world.objects.volumes.values().map(|it| it.member)) {
+        world.label_volume(member, VolumeState::Retired);
+    }
+}
+
+/// As Velero restores PVCs without their data.
+fn restore_blank_volumes(world: &mut World, predecessors: &[&str]) {
+    world.come_back(true);
+    world
+        .disks
+        .values_mut()
+        .for_each(|disk| *disk = Default::default());
+    world.raft = Default::default();
+    world.create_recovering(predecessors);
+}
+
+#[test]
+fn blank_volumes_with_the_labels_of_a_store_are_replaced_by_its_recovery() {
+    let (mut world, lost) = backed_up();
+    restore_blank_volumes(&mut world, &[&lost]);
+    for _ in 0..25 {
+        world.step();
+        let mut world = world.clone();
+        world.replace_operator();
+        world.run();
+        assert_eq!(recovered_from(&world).as_ref(), Some(&lost));
+        assert_eq!(world.status().identity.unwrap().cluster_id, world.uid());
+    }
+}
+
+#[test]
+fn blank_volumes_never_start_an_empty_store_unasked() {
+    for when_recreated in [WhenRecreated::Restore, WhenRecreated::StartEmpty] {
+        let (mut world, _) = backed_up();
+        restore_blank_volumes(&mut world, &[]);
+        world.back_up(|it| it.when_recreated = when_recreated);
+        world.run();
+        assert_eq!(condition(&world, Stalled), "True AdoptionBlocked");
+        retire_all(&mut world);
+        world.run();
+        assert_eq!(recovered_from(&world), None);
+        assert_eq!(world.status().identity.unwrap().cluster_id, world.uid());
+    }
+}
+
+#[test]
+fn the_volumes_of_a_replaced_store_are_not_adopted() {
+    let (mut world, _) = backed_up();
+    world.bucket.predecessors = vec!["later".into()];
+    world.recreate();
+    world.run();
+    assert_eq!(condition(&world, Stalled), "True AdoptionBlocked");
+    let message = world.condition(Stalled).message;
+    assert!(
+        message.contains("later") && message.contains("fromClaims"),
+        "{message}"
+    );
+    retire_all(&mut world);
+    world.raft = Default::default();
+    world.run();
+    assert_eq!(recovered_from(&world).unwrap(), "later");
 }
 
 #[test]
@@ -175,8 +250,10 @@ fn by_default_a_store_starts_empty_and_reports_the_conflict() {
     world.back_up(|policy| policy.ignore_predecessors = vec!["lost".into()]);
     world.run();
     assert_eq!(condition(&world, BackupConflict), "absent");
-    world.run_after(2 * 86_400);
     assert_eq!(searches(&world), 3);
+    // The search also renews the store's record.
+    world.run_after(86_400);
+    assert_eq!(searches(&world), 4);
 }
 
 #[test]
@@ -196,4 +273,10 @@ fn a_store_that_was_recovered_elsewhere_reports_it() {
     shipping.successor = Some("west".into());
     world.reconcile();
     assert_eq!(condition(&world, BackupConflict), "True Superseded");
+
+    world.bucket.is_down = true;
+    world.replace_operator();
+    world.run_after(60);
+    assert_eq!(condition(&world, Ready), "True Serving");
+    assert_eq!(condition(&world, Stalled), "True Superseded");
 }

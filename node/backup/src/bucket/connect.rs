@@ -34,7 +34,7 @@ impl Destination {
         let (location, prefix) = self.parse()?;
         #[cfg(feature = "simulation")]
         if let Some(store) = host::provided::<Store>() {
-            return Ok(Bucket::new(store, prefix, &self.url));
+            return Ok(Bucket::new(store, prefix, &self.url).with_keys(self.keys()));
         }
         let store = match &location {
             Location::S3 { bucket } => {
@@ -56,10 +56,15 @@ impl Destination {
                 Arc::new(opened.with_fsync(true).with_automatic_cleanup(true))
             }
         };
-        let mut bucket = Bucket::new(store, prefix, &self.url);
-        bucket.keys = Keys(self.encryption_keys.clone());
+        let mut bucket = Bucket::new(store, prefix, &self.url).with_keys(self.keys());
         bucket.has_empty_directories = matches!(location, Location::Azure { .. });
         Ok(bucket)
+    }
+
+    pub fn keys(&self) -> Keys {
+        self.encryption_keys
+            .clone()
+            .map_or(Keys::None, Keys::Mounted)
     }
 
     async fn s3(&self, bucket: &str, given: &Variables) -> Result<Store, Error> {

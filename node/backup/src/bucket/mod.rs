@@ -15,9 +15,10 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use tokio::time::sleep;
 
+use crate::encryption::ENVELOPE_BYTES_MAX;
 use crate::encryption::keys::{Key, Keys};
 use crate::error::classify::{self, ErrorClass};
 use crate::error::{Access, Error};
@@ -62,6 +63,18 @@ pub struct ObjectInfo {
     /// Path within the prefix.
     pub path: Path,
     pub modified_ms: u64,
+    pub bytes: u64,
+}
+
+impl From<ObjectMeta> for ObjectInfo {
+    fn from(meta: ObjectMeta) -> ObjectInfo {
+        let modified_ms = u64::try_from(meta.last_modified.timestamp_millis());
+        ObjectInfo {
+            path: meta.location,
+            modified_ms: modified_ms.unwrap_or_default(),
+            bytes: meta.size,
+        }
+    }
 }
 
 impl Bucket {
@@ -82,6 +95,12 @@ impl Bucket {
         blocking(move || keys.newest()).await
     }
 
+    /// Uses these keys instead of the destination's.
+    pub fn with_keys(mut self, keys: Keys) -> Bucket {
+        self.keys = keys;
+        self
+    }
+
     /// Returns the full name of an object, for messages.
     pub fn name_of(&self, path: &Path) -> String {
         format!("{}/{path}", self.url.trim_end_matches('/'))
@@ -98,6 +117,22 @@ impl Bucket {
             Err(unlisted @ Error::Forbidden { .. }) => Err(unlisted),
             _ => Err(denied),
         }
+    }
+
+    /// Like `get`, but returns `None` if the bucket reports that there is no such object.
+    pub async fn find(&self, path: &Path, bytes_max: u64) -> Result<Option<Bytes>, Error> {
+        match self.get(path, bytes_max).await {
+            Err(Error::Missing { .. }) => Ok(None),
+            content => content.map(Some),
+        }
+    }
+
+    /// Fails unless the object can be read and the keys can decrypt it. Reads only its first bytes.
+    pub async fn probe(&self, path: &Path) -> Result<(), Error> {
+        let (object, keys) = (self.name_of(path), self.keys.clone());
+        let start = self.store.get_range(path, 0..ENVELOPE_BYTES_MAX as u64);
+        let start = self.send(Access::Read, &object, start).await?;
+        blocking(move || keys.check(start, &object)).await
     }
 
     async fn read(&self, path: &Path, bytes_max: u64) -> Result<Bytes, Error> {
@@ -132,6 +167,16 @@ impl Bucket {
         let put = self.store.put(path, content.into());
         let object = self.name_of(path);
         self.send(Access::Write, &object, put).await.map(drop)
+    }
+
+    /// Like `put`, but keeps an existing object if the bucket forbids overwriting it.
+    pub async fn renew(&self, path: &Path, content: Bytes) -> Result<(), Error> {
+        match self.put(path, content.clone()).await {
+            Err(Error::Forbidden { .. } | Error::Unsupported { .. }) => {
+                self.create(path, content).await.map(drop)
+            }
+            result => result,
+        }
     }
 
     /// Writes the object only if it does not exist. After an error, the outcome is unknown.
@@ -219,6 +264,13 @@ impl Bucket {
         Ok(names)
     }
 
+    /// Returns the objects directly in this directory.
+    pub async fn files(&self, dir: &Path) -> Result<Vec<ObjectInfo>, Error> {
+        let listed = self.store.list_with_delimiter(Some(dir));
+        let listed = self.send(Access::List, &self.name_of(dir), listed).await?;
+        Ok(listed.objects.into_iter().map(ObjectInfo::from).collect())
+    }
+
     /// Lists all objects under this directory recursively, up to a limit far above what is ever written.
     pub async fn objects(&self, below: &Path) -> Result<Vec<ObjectInfo>, Error> {
         let mut all = Vec::new();
@@ -247,11 +299,7 @@ impl Bucket {
             let Some(meta) = next.await? else {
                 return Ok(());
             };
-            let modified_ms = u64::try_from(meta.last_modified.timestamp_millis());
-            each(ObjectInfo {
-                path: meta.location,
-                modified_ms: modified_ms.unwrap_or_default(),
-            });
+            each(meta.into());
         }
     }
 

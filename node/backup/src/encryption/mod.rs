@@ -26,6 +26,8 @@ const HASH_BYTES: usize = 32;
 /// Bytes before the key id. `DATA_KEY_BYTES` are those between the key id and the content.
 const HEAD_BYTES: usize = MAGIC.len() + 4 + 1;
 const DATA_KEY_BYTES: usize = NONCE_LEN + KEY_BYTES + MAX_TAG_LEN;
+/// The bytes before the content, with the longest key id.
+pub const ENVELOPE_BYTES_MAX: usize = HEAD_BYTES + u8::MAX as usize + DATA_KEY_BYTES;
 /// The nonce for the content. It can be constant, because a data key encrypts only one content.
 const ONLY: [u8; NONCE_LEN] = [0; NONCE_LEN];
 
@@ -110,6 +112,21 @@ pub fn decrypt(
     if blake3::hash(&bytes).as_bytes()[..] != hash[..] {
         return Err(damaged("its hash does not match its content"));
     }
+    let data_key = open_envelope(&mut bytes, object, key_of)?;
+    decrypted(&cipher(&data_key), ONLY, path.as_ref().as_bytes(), bytes)
+        .ok_or_else(|| damaged("it was written under another name"))
+}
+
+/// Takes everything before the content from the start of an encrypted object, and returns its data key.
+fn open_envelope(
+    bytes: &mut Bytes,
+    object: &str,
+    key_of: impl FnOnce(&str) -> Result<Key, Error>,
+) -> Result<[u8; KEY_BYTES], Error> {
+    let damaged = |reason: &str| Error::damaged(object, reason);
+    if bytes.len() < HEAD_BYTES {
+        return Err(damaged("it is truncated"));
+    }
     let format = (&bytes[MAGIC.len()..]).get_u32_le();
     if format != FORMAT {
         return Err(Error::newer(object, "format", format, FORMAT));
@@ -126,9 +143,7 @@ pub fn decrypt(
     let data_key = decrypted(&key.cipher, nonce, &head, data_key);
     let data_key = data_key.and_then(|key| <[u8; KEY_BYTES]>::try_from(&key[..]).ok());
     let other = "but the local key with that id is different";
-    let data_key = data_key.ok_or_else(|| Error::locked(object, &key.id, other))?;
-    decrypted(&cipher(&data_key), ONLY, path.as_ref().as_bytes(), bytes)
-        .ok_or_else(|| damaged("it was written under another name"))
+    data_key.ok_or_else(|| Error::locked(object, &key.id, other))
 }
 
 /// Returns `None` if the bytes were encrypted with another key or bound to something else.

@@ -61,6 +61,14 @@ impl Start {
             is_new: false,
         }
     }
+
+    /// There is no gap if another member has continued the log instead.
+    fn leaving_gap(self, from: Option<End>) -> Start {
+        Start {
+            is_new: self.is_new,
+            ..Start::after(self.end, from.filter(|_| self.is_new))
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -114,6 +122,42 @@ pub async fn start(
     let gap_from = ended.or(complete.first().map(end_of));
     // A chain may consist of a backup without any segment.
     let ended = ended.or(complete.last().map(end_of));
+    let name = BackupName::of_chain;
+    let start = back_up(archive, ended, &complete, chain_backup, name, take_snapshot).await?;
+    Ok(start.leaving_gap(gap_from))
+}
+
+/// Starts a chain after a new backup, because a restore could not get from the newest one to `ended`.
+pub async fn repair(
+    archive: &Archive,
+    ended: End,
+    chain_backup: ChainBackup,
+    take_snapshot: impl AsyncFnOnce() -> io::Result<SnapshotHandle>,
+) -> Result<Start, Error> {
+    let (complete, now_ms) = (complete(archive).await?, chain_backup.now_ms);
+    let name = |index| BackupName::of_repair(index, now_ms);
+    let start = back_up(
+        archive,
+        Some(ended),
+        &complete,
+        chain_backup,
+        name,
+        take_snapshot,
+    )
+    .await?;
+    // Nobody knows how far back the damage goes.
+    let beginning = End::of_backup(Position::default(), 0);
+    Ok(start.leaving_gap(Some(complete.first().map_or(beginning, end_of))))
+}
+
+async fn back_up(
+    archive: &Archive,
+    ended: Option<End>,
+    complete: &[Manifest],
+    chain_backup: ChainBackup,
+    name: impl FnOnce(u64) -> BackupName,
+    take_snapshot: impl AsyncFnOnce() -> io::Result<SnapshotHandle>,
+) -> Result<Start, Error> {
     check_permissions(archive, chain_backup.by.member_id).await?;
     let snapshot = take_snapshot().await?;
     if let Some(ended) = ended.filter(|ended| ended.last.index > snapshot.position().index) {
@@ -121,7 +165,7 @@ pub async fn start(
         return Err(Error::Behind(reason));
     }
     let spec = BackupSpec {
-        name: BackupName::of_chain(snapshot.position().index),
+        name: name(snapshot.position().index),
         asked_by: None,
         previous: complete.last().map(Manifest::reference),
         created_at_ms: chain_backup.now_ms,
@@ -141,7 +185,7 @@ pub async fn start(
     tracing::warn!(name = %manifest.name, "starting a new chain of the shipped log");
     Ok(Start {
         is_new: true,
-        ..Start::after(end_of(&manifest), gap_from)
+        ..Start::after(end_of(&manifest), None)
     })
 }
 

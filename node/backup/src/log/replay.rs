@@ -1,19 +1,14 @@
 //! Replays the shipped log after a backup, up to an index, a point in time or its end. The chain must start at the
 //! backup's last entry and have no gap, and each segment must contain the hash of the previous one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::BTreeSet;
 
-use tokio_util::task::AbortOnDropHandle;
-
+use super::prefetch::Prefetch;
 use super::segment::Segment;
-use super::ship::{End, first_indexes, not_continued, read};
+use super::ship::{End, not_continued, read, sizes};
 use crate::error::Error;
-use crate::layout::Archive;
-use limits::{
-    BACKUP_SEGMENT_BYTES_MAX, BACKUP_SEGMENTS_BESIDE_MAX, BACKUP_SEGMENTS_FETCHED_MAX,
-    BACKUP_SEGMENTS_KNOWN_MAX,
-};
+use crate::layout::{Archive, BackupName};
+use limits::{BACKUP_SEGMENT_BYTES_MAX, BACKUP_SEGMENTS_BESIDE_MAX, BACKUP_SEGMENTS_KNOWN_MAX};
 use storage::codec::ENTRY_HEAD_BYTES;
 use storage::snapshot::Position;
 use storage::types::{Entry, wall_time_ms_of};
@@ -149,16 +144,17 @@ const _: () = assert!(WINDOW.segments as u64 > WINDOW.lookback);
 struct Cursor<'a> {
     archive: &'a Archive,
     window: Window,
-    /// First indexes from the last listing, which may be outdated. The log ends where no object of the next name
-    /// exists.
-    listed: Vec<u64>,
+    /// First indexes and sizes from the last listing, which may be outdated. The log ends where no object of the next
+    /// name exists.
+    listed: Vec<(u64, u64)>,
+    /// The last entry of the backup.
+    after_index: u64,
     began_index: u64,
     /// First indexes of the listed segments that were read.
     visited: BTreeSet<u64>,
     next_index: u64,
     before: Option<End>,
-    /// Prefetched segments.
-    ahead: BTreeMap<u64, AbortOnDropHandle<Result<Segment, Error>>>,
+    ahead: Prefetch,
     /// The first index of the next chain after a gap.
     starts_chain: Option<u64>,
 }
@@ -169,11 +165,12 @@ impl<'a> Cursor<'a> {
             archive,
             window,
             listed: Vec::new(),
+            after_index: 0,
             began_index: 0,
             visited: BTreeSet::new(),
             next_index: 0,
             before: None,
-            ahead: BTreeMap::new(),
+            ahead: Prefetch::default(),
             starts_chain: None,
         }
     }
@@ -181,10 +178,9 @@ impl<'a> Cursor<'a> {
     async fn begin(&mut self, after: Position) -> Result<(), Error> {
         self.next_index = after.index + 1;
         self.list().await?;
-        let mut newest_first = self.listed.iter().rev().copied();
-        if let Some(first_index) = newest_first.find(|first| *first <= self.next_index) {
-            self.next_index = first_index;
-        }
+        let containing = self.listed().rfind(|first| *first <= self.next_index);
+        self.next_index = containing.unwrap_or(self.next_index);
+        self.after_index = after.index;
         self.began_index = self.next_index;
         Ok(())
     }
@@ -192,32 +188,39 @@ impl<'a> Cursor<'a> {
     async fn list(&mut self) -> Result<(), Error> {
         let from = self.next_index.saturating_sub(self.window.lookback);
         let count_max = self.window.segments;
-        self.listed = first_indexes(self.archive, from, count_max).await?;
+        self.listed = sizes(self.archive, from, count_max).await?;
         self.visited = self.visited.split_off(&from);
         Ok(())
     }
 
     async fn step(&mut self) -> Result<Option<Segment>, Error> {
         let is_cut = self.listed.len() >= self.window.segments;
-        if is_cut && self.listed.last() <= Some(&self.next_index) {
+        if is_cut && self.listed().next_back() <= Some(self.next_index) {
             self.list().await?;
         }
-        let segment = match self.next().await {
+        let segment = match self
+            .ahead
+            .read(self.archive, self.next_index, &self.listed)
+            .await
+        {
             Ok(segment) if self.continues(&segment).await? => segment,
             Ok(_) => return Err(not_continued(self.archive, self.next_index)),
             Err(Error::Missing { object }) => match self.parallel_segment().await? {
                 Some(segment) => segment,
                 None => {
-                    let later = self.listed.iter().find(|later| **later > self.next_index);
-                    self.starts_chain = later.copied();
+                    let later = self.listed().find(|later| *later > self.next_index);
+                    self.starts_chain = later;
                     return match later {
-                        Some(later) if !self.starts_chain_at(*later).await? => {
+                        Some(later) if !self.starts_chain_at(later).await? => {
                             Err(Error::Missing { object })
                         }
                         _ => Ok(None),
                     };
                 }
             },
+            Err(error) if error.is_unreadable() && self.was_left_behind().await? => {
+                return Ok(None);
+            }
             Err(error) => return Err(error),
         };
         self.visited.insert(segment.head.first_index());
@@ -226,24 +229,19 @@ impl<'a> Cursor<'a> {
         Ok(Some(segment))
     }
 
-    /// Returns the segment that starts with the next entry, and prefetches the following ones.
-    async fn next(&mut self) -> Result<Segment, Error> {
-        self.ahead = self.ahead.split_off(&self.next_index);
-        let passed = self
-            .listed
-            .partition_point(|first| *first < self.next_index);
-        let next = self.listed[passed..].iter().copied();
-        for first_index in next.take(BACKUP_SEGMENTS_FETCHED_MAX) {
-            self.ahead.entry(first_index).or_insert_with(|| {
-                let archive = self.archive.clone();
-                let reading = async move { read(&archive, first_index).await };
-                AbortOnDropHandle::new(tokio::spawn(reading))
-            });
+    fn listed(&self) -> impl DoubleEndedIterator<Item = u64> {
+        self.listed.iter().map(|(first_index, _)| *first_index)
+    }
+
+    /// Whether the next segment is the last of a chain that ended before the backup. The backup has then started a new
+    /// chain, which has no segment yet.
+    async fn was_left_behind(&self) -> Result<bool, Error> {
+        if self.listed().any(|first| first > self.after_index) {
+            return Ok(false);
         }
-        match self.ahead.remove(&self.next_index) {
-            Some(reading) => reading.await.map_err(io::Error::other)?,
-            None => read(self.archive, self.next_index).await,
-        }
+        let names = self.archive.bucket.dirs(&self.archive.backups()).await?;
+        let mut names = names.iter().filter_map(|it| BackupName::parse(it).ok());
+        Ok(names.any(|it| it.chain_index() == Some(self.after_index)))
     }
 
     /// Whether a chain starts at this segment. If not, or if it is unreadable, segments before it are missing.
@@ -309,8 +307,8 @@ impl<'a> Cursor<'a> {
 
     /// Returns a few segments before the next one that were not read, newest first.
     fn unvisited(&self) -> impl Iterator<Item = u64> {
-        let newest_first = self.listed.iter().rev().copied();
-        newest_first
+        self.listed()
+            .rev()
             .filter(|first| *first < self.next_index && !self.visited.contains(first))
             .take(BACKUP_SEGMENTS_BESIDE_MAX)
     }

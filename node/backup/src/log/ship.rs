@@ -81,7 +81,7 @@ pub async fn end(archive: &Archive, near: u64) -> Result<Option<End>, Error> {
 pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> {
     let (mut newest, mut from, mut step) = (None, near, 1_024);
     loop {
-        each(archive, from, |first| newest = newest.max(Some(first))).await?;
+        each_segment(archive, from, |first, _| newest = newest.max(Some(first))).await?;
         if newest.is_some() || from == 0 {
             return Ok(newest);
         }
@@ -221,10 +221,20 @@ pub async fn first_indexes(
     from: u64,
     count_max: usize,
 ) -> Result<Vec<u64>, Error> {
+    let segments = sizes(archive, from, count_max).await?.into_iter();
+    Ok(segments.map(|(first_index, _)| first_index).collect())
+}
+
+/// Like `first_indexes`, with the bytes of each segment.
+pub(super) async fn sizes(
+    archive: &Archive,
+    from: u64,
+    count_max: usize,
+) -> Result<Vec<(u64, u64)>, Error> {
     // A file system lists files in any order.
     let mut lowest = BinaryHeap::new();
-    each(archive, from, |first_index| {
-        lowest.push(first_index);
+    each_segment(archive, from, |first_index, object| {
+        lowest.push((first_index, object.bytes));
         if lowest.len() > count_max {
             lowest.pop();
         }
@@ -233,13 +243,22 @@ pub async fn first_indexes(
     Ok(lowest.into_sorted_vec())
 }
 
-async fn each(archive: &Archive, from: u64, mut each: impl FnMut(u64)) -> Result<(), Error> {
+/// Calls `each` for the segments that begin at `from` or later, with their first index.
+pub(crate) async fn each_segment(
+    archive: &Archive,
+    from: u64,
+    mut each: impl FnMut(u64, ObjectInfo),
+) -> Result<(), Error> {
     let behind = from.checked_sub(1).map(|before| archive.segment(before));
-    let first_index = |found: ObjectInfo| -> Option<u64> {
-        let name = found.path.filename()?.strip_suffix(".segment")?;
-        name.parse().ok()
+    let look = |found: ObjectInfo| {
+        let name = found
+            .path
+            .filename()
+            .and_then(|it| it.strip_suffix(".segment"));
+        if let Some(first_index) = name.and_then(|it| it.parse().ok()) {
+            each(first_index, found);
+        }
     };
-    let look = |found| first_index(found).into_iter().for_each(&mut each);
     let (bucket, dir) = (&archive.bucket, archive.log());
     bucket.each(&dir, behind.as_ref(), usize::MAX, look).await
 }

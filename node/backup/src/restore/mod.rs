@@ -6,32 +6,31 @@
 //!                                   (unlinked once open)                (payloads are re-read when needed)
 //! ```
 
+mod reread;
 pub mod reservations;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tokio::runtime::Handle;
 
+use self::reread::Segments;
 use crate::bucket::Bucket;
 use crate::download::download;
 use crate::error::{Access, Error};
+use crate::heartbeat;
 use crate::layout::{Archive, BackupName};
 use crate::list::{State, backups, complete, written_ms};
 use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
-use crate::log::ship::read;
 use crate::manifest::Manifest;
 use crate::progress::ProgressReporter;
 use crate::verify::read_manifest;
 use storage::background::blocking;
-use storage::files::corrupt;
 use storage::identity::{Lineage, Volume};
 use storage::log::end_process;
-use storage::rewrite::payloads::{Payloads, ReadEntries};
+use storage::rewrite::payloads::Payloads;
 use storage::rewrite::replay::Replay;
 use storage::rewrite::{RecoveredState, Successor, rewrite};
 use storage::snapshot::{Position, SnapshotHandle};
@@ -108,6 +107,10 @@ pub async fn restore(
         bucket: bucket.clone(),
         lineage: source.lineage.clone(),
     };
+    let shipped = match (source.upto, &source.backup) {
+        (RecoveryTarget::Latest, None) => heartbeat::shipped(&archive).await?,
+        _ => 0,
+    };
     let chosen = choose(&archive, source).await?;
     let object = archive.name_of(&archive.manifest(&chosen.name));
     let (found, known) = (chosen.feature_level, feature_level_known());
@@ -126,12 +129,10 @@ pub async fn restore(
     });
     let (state_hash, mut state) = loaded.await?;
     manifest.snapshot.state_hash = format!("{state_hash:032x}");
-    let mut segments = BTreeMap::new();
+    let mut segments = Segments::default();
     let each = |first_index: u64, entry: Entry| {
         let index = entry.log_id.index;
-        if segments.values().next_back() != Some(&first_index) {
-            segments.insert(index, first_index);
-        }
+        segments.add(first_index, &entry);
         // Applying an entry reads no other data. So the entry itself is wrong, or a newer version wrote it.
         state.apply(entry).map_err(|error| {
             let reason = format!("entry {index} cannot be applied: {error}");
@@ -148,7 +149,8 @@ pub async fn restore(
     if !is_all {
         check_no_gap(&archive, &manifest, source.upto, &reached).await?;
     }
-    let (mut state, last, payloads) = state.finish(log_reader(archive, segments));
+    heartbeat::require_shipped(&archive, reached.last.index, shipped)?;
+    let (mut state, last, payloads) = state.finish(segments.reader(archive));
     let last = last.filter(|last| Position::of(*last) == reached.last);
     let elsewhere = || Error::damaged(&object, "its snapshot ends at a different log entry");
     let last = last.ok_or_else(elsewhere)?;
@@ -273,25 +275,4 @@ fn at_least(backup: &Manifest) -> String {
         "must not be before the end of the backup {}: index {}, Unix time {} ms",
         backup.name, backup.log_id.index, backup.wall_time_ms
     )
-}
-
-/// Reads the log in the bucket a second time. `segments` maps the first entry that was taken from each segment to that
-/// segment's first index.
-fn log_reader(archive: Archive, segments: BTreeMap<u64, u64>) -> ReadEntries {
-    let runtime = Handle::current();
-    Box::new(move |index| {
-        let Some((_, first_index)) = segments.range(..=index).next_back() else {
-            return Ok(Vec::new());
-        };
-        let _runtime = runtime.enter();
-        let read = host::thread::block_on(read(&archive, *first_index));
-        let segment = read.map_err(|error| match error {
-            Error::Local(error) => error,
-            Error::Damaged { .. } => corrupt(error),
-            error => io::Error::other(error),
-        })?;
-        let mut entries = segment.entries;
-        entries.retain(|entry| entry.log_id.index >= index);
-        Ok(entries)
-    })
 }

@@ -4,6 +4,7 @@
 //! ```text
 //! <prefix>/<cluster id>/<incarnation>/…             data of one incarnation of the store
 //! <prefix>/<cluster id>/claims/<incarnation>.json   the store that was restored from it with this incarnation
+//! <prefix>/<cluster id>/claims/<incarnation>.tips   how far the source had written by then
 //! <prefix>/<cluster id>/claims/<incarnation>.read   that store has finished reading
 //! <prefix>/<cluster id>/claims/<any>.reading        a reader that reserves no incarnation
 //! ```
@@ -20,6 +21,7 @@ use object_store::path::Path;
 
 use crate::bucket::{Bucket, Created};
 use crate::error::Error;
+use crate::tip::{self, Tip};
 use limits::{BACKUP_CLAIM_BYTES_MAX, BACKUP_MANIFESTS_IN_FLIGHT};
 use storage::identity::Lineage;
 
@@ -54,6 +56,22 @@ pub async fn reserve(
     cluster_id: &str,
     successor: &Lineage,
 ) -> Result<bool, Error> {
+    let is_reserved = create(bucket, cluster_id, successor).await?;
+    if is_reserved && successor.cluster_id != cluster_id {
+        let tips = tip::read(bucket, cluster_id, &[]).await?;
+        let json = serde_json::to_vec(&tips).expect("tips are valid JSON");
+        match bucket
+            .renew(&tips_path(cluster_id, successor.incarnation), json.into())
+            .await
+        {
+            Ok(()) | Err(Error::Forbidden { .. } | Error::Unsupported { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(is_reserved)
+}
+
+async fn create(bucket: &Bucket, cluster_id: &str, successor: &Lineage) -> Result<bool, Error> {
     let path = path(cluster_id, successor.incarnation);
     let content: Bytes = serde_json::to_vec(successor)
         .expect("a lineage is always valid JSON")
@@ -138,6 +156,10 @@ fn read_path(cluster_id: &str, incarnation: u16) -> Path {
     dir(cluster_id).join(format!("{incarnation:05}.read"))
 }
 
+fn tips_path(cluster_id: &str, incarnation: u16) -> Path {
+    dir(cluster_id).join(format!("{incarnation:05}.tips"))
+}
+
 fn reserved(name: &str) -> Option<u16> {
     name.strip_suffix(".json")?.parse().ok()
 }
@@ -148,6 +170,19 @@ pub(crate) struct Reservation {
     pub owner: Option<String>,
     /// By the bucket's clock.
     pub modified_ms: u64,
+}
+
+impl Reservation {
+    /// Returns the tips of the source, `cluster_id`, when the restore began. Earlier versions did not record them.
+    pub async fn tips(&self, bucket: &Bucket, cluster_id: &str) -> Result<Option<Vec<Tip>>, Error> {
+        let content = bucket
+            .find(
+                &tips_path(cluster_id, self.incarnation),
+                BACKUP_CLAIM_BYTES_MAX,
+            )
+            .await?;
+        Ok(content.and_then(|it| serde_json::from_slice(&it).ok()))
+    }
 }
 
 pub(crate) async fn reservations(

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use object_store::path::Path;
 use tokio::time::{sleep, timeout};
 
 use super::markers::{self, Successors};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::layout::Archive;
-use crate::list::incarnations;
+use crate::{heartbeat, tip};
 
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -27,23 +25,15 @@ pub enum Liveness {
 }
 
 /// Writes a heartbeat, and returns the cluster id of the store that has replaced this one, if any.
-pub async fn beat(archive: &Archive, known: &mut Successors) -> Result<Option<String>, Error> {
-    let unique = host::random_uuid().to_string();
-    archive
-        .bucket
-        .put(&archive.heartbeat(), unique.into())
-        .await?;
+pub async fn beat(
+    archive: &Archive,
+    shipped: u64,
+    known: &mut Successors,
+) -> Result<Option<String>, Error> {
+    heartbeat::write(archive, shipped).await?;
     markers::list_successors(&archive.bucket, &archive.lineage.cluster_id, known).await?;
     let whole = known.values().find(|it| it.namespaces.is_all());
     Ok(whole.map(|it| it.successor.clone()))
-}
-
-/// What changes whenever an incarnation writes.
-#[derive(Clone, PartialEq)]
-struct Writes {
-    incarnation: u16,
-    last_segment: Option<Path>,
-    heartbeat: Option<Bytes>,
 }
 
 /// Calls `report` after each poll, until the store is seen to write.
@@ -52,24 +42,20 @@ pub async fn watch(
     cluster_id: &str,
     report: impl Fn(Liveness),
 ) {
-    let (mut first, mut silent_polls) = (None::<Vec<Writes>>, 0);
+    let (mut first, mut silent_polls) = (Vec::new(), 0);
     loop {
-        let poll = async {
-            poll(
-                &connect().await?,
-                cluster_id,
-                first.as_deref().unwrap_or_default(),
-            )
-            .await
+        let poll = async { tip::read(&connect().await?, cluster_id, &first).await };
+        // The first poll reads the manifests too.
+        let limit = if first.is_empty() {
+            Duration::MAX
+        } else {
+            POLL_TIMEOUT
         };
-        // The first poll lists the whole log.
-        let limit = first.as_ref().map_or(Duration::MAX, |_| POLL_TIMEOUT);
-        let writes = timeout(limit, poll).await.ok().and_then(Result::ok);
+        let tips = timeout(limit, poll).await.ok().and_then(Result::ok);
         // A directory that is not mounted looks empty.
-        match writes.filter(|writes| !writes.is_empty()) {
-            Some(writes) if *first.get_or_insert_with(|| writes.clone()) != writes => {
-                return report(Liveness::Alive);
-            }
+        match tips.filter(|tips| !tips.is_empty()) {
+            Some(tips) if first.is_empty() => (first, silent_polls) = (tips, 1),
+            Some(tips) if tip::has_moved(&first, &tips) => return report(Liveness::Alive),
             Some(_) => silent_polls += 1,
             None => silent_polls = 0,
         }
@@ -80,26 +66,4 @@ pub async fn watch(
         });
         sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Covers every incarnation, because the latest may be an abandoned in-place restore.
-async fn poll(bucket: &Bucket, cluster_id: &str, before: &[Writes]) -> Result<Vec<Writes>, Error> {
-    let mut all = Vec::new();
-    for archive in incarnations(bucket, cluster_id).await? {
-        let incarnation = archive.lineage.incarnation;
-        let before = before.iter().find(|it| it.incarnation == incarnation);
-        let known = before.and_then(|it| it.last_segment.as_ref());
-        let (log, mut last_segment) = (archive.log(), known.cloned());
-        let listed = bucket.each(&log, known, usize::MAX, |object| {
-            last_segment = last_segment.take().max(Some(object.path));
-        });
-        listed.await?;
-        let heartbeat = markers::get(bucket, &archive.heartbeat()).await?;
-        all.push(Writes {
-            incarnation,
-            last_segment,
-            heartbeat,
-        });
-    }
-    Ok(all)
 }

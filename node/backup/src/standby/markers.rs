@@ -113,10 +113,7 @@ async fn hedged<T, F: Future<Output = Result<T, Error>>>(
 
 /// Returns `None` only if the bucket reports that there is no such object.
 pub(super) async fn get(bucket: &Bucket, path: &Path) -> Result<Option<Bytes>, Error> {
-    match hedged(bucket, path, || bucket.get(path, BACKUP_CLAIM_BYTES_MAX)).await {
-        Err(Error::Missing { .. }) => Ok(None),
-        content => content.map(Some),
-    }
+    hedged(bucket, path, || bucket.find(path, BACKUP_CLAIM_BYTES_MAX)).await
 }
 
 pub(super) async fn create(bucket: &Bucket, path: &Path, content: Bytes) -> Result<(), Error> {
@@ -240,6 +237,27 @@ pub(super) async fn end_drain(bucket: &Bucket, cluster_id: &str, number: u32) ->
 
 pub(crate) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
     read(&archive.bucket, &marker_path(archive)).await
+}
+
+/// Writes the incarnation's marker again, and the records that name it as the successor of these stores, so that no
+/// lifecycle rule expires them. A missing one stays missing.
+pub(crate) async fn renew(
+    archive: &Archive,
+    sources: impl Iterator<Item = &String>,
+) -> Result<(), Error> {
+    let (bucket, mut paths) = (&archive.bucket, vec![marker_path(archive)]);
+    for source in sources {
+        let mut successors = Successors::new();
+        list_successors(bucket, source, &mut successors).await?;
+        successors.retain(|_, it| it.successor == archive.lineage.cluster_id);
+        paths.extend(successors.keys().map(|number| record_path(source, *number)));
+    }
+    for path in paths {
+        if let Some(content) = get(bucket, &path).await? {
+            bucket.renew(&path, content).await?;
+        }
+    }
+    Ok(())
 }
 
 /// For a restore: gives up the namespaces that have moved since the restored state.

@@ -14,6 +14,7 @@ use super::promotion::FAILOVER_WAIT;
 use super::seals::{self, Comparison};
 use crate::bucket::Bucket;
 use crate::error::Error;
+use crate::heartbeat;
 use crate::layout::Archive;
 use crate::manifest::Manifest;
 use crate::restore::reservations::highest;
@@ -158,12 +159,13 @@ impl Standby {
         {
             let (archive, before) = (archive_of(bucket, follower), follower.replica.last());
             let each = |follower: &Follower| self.status.set_position(follower);
+            let shipped = heartbeat::shipped(&archive).await;
             let replayed = follower.catch_up(&archive, each).await;
-            let last = follower.replica.last();
+            let (shipped, last) = (shipped?, follower.replica.last());
             let is_stalled = last == before && self.compared_at.elapsed() >= stall;
             match &replayed {
                 _ if follower.sealed_split().is_some() => break,
-                Ok(has_gap) if *has_gap || is_stalled || is_last => {}
+                Ok(has_gap) if *has_gap || is_stalled || is_last || last.index < shipped => {}
                 Err(error) if error.is_final() => {}
                 _ => return replayed.map(drop),
             }
@@ -178,7 +180,7 @@ impl Standby {
                     );
                     return Err(Error::Missing { object });
                 }
-                None => break,
+                None => return heartbeat::require_shipped(&archive, last.index, shipped),
             }
         }
         Ok(())

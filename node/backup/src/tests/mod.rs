@@ -11,6 +11,7 @@ mod interrupted;
 mod log;
 mod permissions;
 mod predecessors;
+mod recoverable;
 mod reservations;
 mod responses;
 pub mod rig;

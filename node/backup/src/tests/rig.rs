@@ -180,7 +180,7 @@ pub fn keys(ids: &[&str]) -> (TempDir, Keys) {
         std::fs::write(dir.path().join(id), secret + "\n").expect("written");
     }
     std::fs::create_dir(dir.path().join("..data")).expect("made");
-    let keys = Keys(Some(dir.path().to_owned()));
+    let keys = Keys::Mounted(dir.path().to_owned());
     (dir, keys)
 }
 

@@ -5,16 +5,26 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::backups::Target;
+use backup::heartbeat;
 use backup::standby::liveness::{HEARTBEAT_INTERVAL, beat};
 use backup::standby::markers::Successors;
 use storage::identity::Identity;
 
 /// Never backs off: a store that misses four heartbeats looks lost.
 pub(super) async fn run(identity: Identity, target: Target, shipped: watch::Sender<LogShipped>) {
-    let mut successors = Successors::new();
+    let (mut successors, mut reported) = (Successors::new(), None);
     loop {
         let next = Instant::now() + HEARTBEAT_INTERVAL;
-        let beat = async { beat(&target.archive(&identity).await?, &mut successors).await };
+        let beat = async {
+            let archive = target.archive(&identity).await?;
+            // The index never falls, or a new shipper would erase the evidence of lost segments.
+            let before = match reported {
+                Some(index) => index,
+                None => heartbeat::shipped(&archive).await.unwrap_or(0),
+            };
+            let own = shipped.borrow().shipped_to.map_or(0, |it| it.index);
+            beat(&archive, *reported.insert(before.max(own)), &mut successors).await
+        };
         match timeout_at(next, beat).await {
             Ok(Ok(successor)) => {
                 let successor = successor.unwrap_or_default();

@@ -1,19 +1,25 @@
 //! Ships the log to a bucket: a new segment every few seconds, or as soon as one is full. Any member can ship, even
 //! several at once. The request does not survive a restart.
 
+mod at_stop;
 mod heartbeat;
+mod monitor;
 mod shipper;
+mod source;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures::future::OptionFuture;
+use futures::future::{FutureExt, OptionFuture};
 use taskstore_proto::v1::LogShipped;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use self::at_stop::AtStop;
 use self::shipper::Shipper;
 use super::backups::{Backups, Target};
 use super::running::Running;
+use storage::identity::Identity;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShippingSpec {
@@ -33,9 +39,11 @@ impl ShippingSpec {
     }
 }
 
-/// The shipping job of a member, if it has one.
 #[derive(Default)]
-pub struct Shipping(Mutex<Option<Job>>);
+pub struct Shipping {
+    job: Mutex<Option<Job>>,
+    at_stop: Mutex<Option<AtStop>>,
+}
 
 struct Job {
     spec: ShippingSpec,
@@ -98,7 +106,31 @@ impl Shipping {
         *self.job() = None;
     }
 
-    fn job(&self) -> MutexGuard<'_, Option<Job>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Sets or unsets the destination for `finish`.
+    pub fn set_stop_target(&self, target: Option<Target>, identity: &Identity) {
+        let mut at_stop = lock(&self.at_stop);
+        if at_stop.as_ref().map(|it| &it.target) != target.as_ref() {
+            *at_stop = target.map(|target| AtStop::new(target, identity.clone()));
+        }
     }
+
+    /// Replaces the job with one that ships until Raft has `ended`, or its deadline has passed.
+    pub fn finish(
+        &self,
+        running: Arc<Running>,
+        ended: CancellationToken,
+    ) -> impl Future<Output = ()> + use<> {
+        let (job, identity) = (self.job().take(), running.store_dir.stamp().identity);
+        let of_job = || job.map(|job| AtStop::new(job.spec.target, identity));
+        let at_stop = lock(&self.at_stop).take().or_else(of_job);
+        OptionFuture::from(at_stop.map(|it| it.ship(running, ended))).map(drop)
+    }
+
+    fn job(&self) -> MutexGuard<'_, Option<Job>> {
+        lock(&self.job)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,28 +8,25 @@ use std::time::Duration;
 
 use taskstore_proto::v1::LogShipped;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::ShippingSpec;
+use super::monitor::Monitor;
 use crate::backups::Backups;
 use crate::log_id;
 use crate::running::Running;
 use backup::error::Error;
 use backup::layout::Archive;
-use backup::log::chain::{self, ChainBackup, Tail};
-use backup::log::ship::{End, Source, Step, diverged, round};
+use backup::log::chain::{self, ChainBackup, Start, Tail};
+use backup::log::ship::{End, Step, round};
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::LogHold;
 use storage::shared_state::Progress;
-use storage::snapshot::Position;
-use storage::types::{Entry, wall_time_ms_of};
+use storage::snapshot::SnapshotHandle;
 
 /// Maximum interval between rounds. With the upload time, this gives a recovery point objective of about five seconds.
 const SHIP_EVERY: Duration = Duration::from_secs(4);
-/// How long a member that takes over shipping may need to apply what the bucket already has. A store that was rolled
-/// back never gets there.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a failure. It is short, because a switchover or the recovery point waits for the bucket to return.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(2);
 /// Failures that are costly or will recur back off exponentially, up to this.
@@ -37,33 +34,13 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
 const MINUTE_MS: u64 = 60_000;
 /// By then a key added to the Secret has reached every member, so an unreadable chain is abandoned.
 const ABANDON_CHAIN_AFTER: Duration = Duration::from_mins(2);
-/// An idle store's log reaches back for weeks, so the search for the newest segment starts this near to its end.
-const NEAR_ENTRIES: u64 = 256;
-
-/// Ships the entries that this member has applied, as far as its log still has them.
-impl Source for Running {
-    async fn committed(&self, from: u64, bytes_max: usize) -> io::Result<Option<Vec<Entry>>> {
-        let (applied, _) = self.applied();
-        if from > applied {
-            return Ok(Some(Vec::new()));
-        }
-        // The log ends before the applied index if an installed snapshot has just replaced it.
-        if self.log.last().is_none_or(|last| last.index() < applied) {
-            return Ok(None);
-        }
-        let entries = self.log.entries(from..applied + 1, bytes_max).await?;
-        let is_there = entries
-            .first()
-            .is_some_and(|first| first.log_id.index == from);
-        Ok(is_there.then_some(entries))
-    }
-}
 
 pub(super) struct Shipper {
     running: Arc<Running>,
     backups: Backups,
     spec: ShippingSpec,
     shipped: watch::Sender<LogShipped>,
+    monitor: Monitor,
     /// Since the last failure.
     took_snapshot: AtomicBool,
 }
@@ -80,11 +57,19 @@ impl Shipper {
             backups,
             spec,
             shipped,
+            monitor: Monitor::default(),
             took_snapshot: AtomicBool::default(),
         }
     }
 
     pub async fn run(self) {
+        let monitor = self
+            .monitor
+            .run(&self.running, &self.spec.target, &self.shipped);
+        tokio::join!(self.keep_shipping(), monitor);
+    }
+
+    async fn keep_shipping(&self) {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
         hold.retain_after(0);
@@ -113,10 +98,9 @@ impl Shipper {
     async fn ship(&self, skip_unreadable: bool, hold: &LogHold) -> Result<Infallible, Error> {
         let identity = self.running.store_dir.stamp().identity;
         let archive = self.spec.target.archive(&identity).await?;
-        let near = self.running.applied().0.saturating_sub(NEAR_ENTRIES);
         let rate_limit = Some(self.spec.bytes_per_second_max);
-        let mut at = match chain::tail(&archive, near, skip_unreadable).await? {
-            Tail::Open(end) => self.check_history(&archive, end).await?,
+        let mut at = match self.running.shipped_tail(&archive, skip_unreadable).await? {
+            Tail::Open(end) => self.running.check_history(&archive, end).await?,
             Tail::Nothing => self.start_chain(&archive, None, rate_limit, hold).await?,
             Tail::Unreadable(end) => {
                 self.start_chain(&archive, Some(end), rate_limit, hold)
@@ -127,6 +111,7 @@ impl Shipper {
         let mut waits_since = None;
         loop {
             hold.retain_after(at.last.index);
+            self.monitor.set_end(Some(at));
             let is_idle = self.running.applied().0 <= at.last.index;
             match is_idle {
                 // The pending entries may already be purged, in which case a full backup must come first. So do not
@@ -138,7 +123,15 @@ impl Shipper {
                 let applied = progress.applied.as_ref();
                 applied.is_some_and(|applied| applied.index > at.last.index)
             });
-            news.await.map_err(io::Error::other)?;
+            let needs_repair = tokio::select! {
+                biased;
+                () = self.monitor.repair_wanted() => true,
+                news = news => news.map(|_| false).map_err(io::Error::other)?,
+            };
+            if needs_repair {
+                at = self.repair(&archive, at, rate_limit, hold).await?;
+                continue;
+            }
             if is_idle {
                 waits_since = Some(Instant::now());
             }
@@ -168,32 +161,6 @@ impl Shipper {
             };
             pause(next_round, &mut progress, is_full).await;
         }
-    }
-
-    /// Returns `end` if this store wrote the log up to there, and an error if another history did.
-    async fn check_history(&self, archive: &Archive, end: End) -> Result<End, Error> {
-        let index = end.last.index;
-        let mut progress = self.running.state.progress();
-        let has_it = |progress: &Progress| progress.applied.is_some_and(|at| at.index >= index);
-        let reached = timeout(APPLY_TIMEOUT, progress.wait_for(has_it));
-        if reached.await.is_err() {
-            let (applied, _) = self.running.applied();
-            let reason =
-                format!("the bucket has entry {index}, but the member's log ends at {applied}");
-            return Err(Error::Behind(reason));
-        }
-        let own = self.running.committed(index, 0).await?;
-        // `None` means that the entry was purged and cannot be compared.
-        let Some(own) = own.as_ref().and_then(|own| own.first()) else {
-            return Ok(end);
-        };
-        // An entry that was written in place of another one has a later term, or the same term and a later
-        // time.
-        let is_later = wall_time_ms_of(own)?.is_some_and(|own_ms| own_ms > end.wall_time_ms);
-        if Position::of(own.log_id) == end.last && !is_later {
-            return Ok(end);
-        }
-        Err(diverged(archive, end.last))
     }
 
     /// Records that the bucket has everything up to `at`. Later entries have been waiting since `waits_since` at the
@@ -228,34 +195,62 @@ impl Shipper {
         bytes_per_second_max: Option<u64>,
         hold: &LogHold,
     ) -> Result<End, Error> {
-        self.publish(|shipped| {
-            shipped.starting = true;
-            shipped.problem.clear();
-        });
+        self.set_starting();
         let source = self.running.as_ref();
         let start = match chain::resume(archive, ended, source).await? {
             Some(start) => {
-                self.check_history(archive, start.end).await?;
+                self.running.check_history(archive, start.end).await?;
                 start
             }
             None => {
                 // A backup that this member is still writing may be the one to continue from, so wait for it.
                 let _permit = self.backups.permit().await;
-                let chain_backup = ChainBackup {
-                    by: self.running.creator(),
-                    now_ms: now_ms(),
-                    bytes_per_second_max,
-                };
-                let snapshot = async || {
-                    self.took_snapshot.store(true, Ordering::Relaxed);
-                    let snapshot = self.running.snapshots.take_now().await;
-                    let snapshot = snapshot.map_err(io::Error::other)?;
-                    hold.retain_after(snapshot.position().index);
-                    Ok(snapshot)
-                };
-                chain::start(archive, ended, source, chain_backup, snapshot).await?
+                let backup = self.chain_backup(bytes_per_second_max);
+                chain::start(archive, ended, source, backup, || self.snapshot(hold)).await?
             }
         };
+        Ok(self.set_started(start))
+    }
+
+    async fn repair(
+        &self,
+        archive: &Archive,
+        ended: End,
+        bytes_per_second_max: Option<u64>,
+        hold: &LogHold,
+    ) -> Result<End, Error> {
+        self.set_starting();
+        let _permit = self.backups.permit().await;
+        let backup = self.chain_backup(bytes_per_second_max);
+        let start = chain::repair(archive, ended, backup, || self.snapshot(hold)).await?;
+        Ok(self.set_started(start))
+    }
+
+    fn chain_backup(&self, bytes_per_second_max: Option<u64>) -> ChainBackup {
+        ChainBackup {
+            by: self.running.creator(),
+            now_ms: now_ms(),
+            bytes_per_second_max,
+        }
+    }
+
+    async fn snapshot(&self, hold: &LogHold) -> io::Result<SnapshotHandle> {
+        self.took_snapshot.store(true, Ordering::Relaxed);
+        let snapshot = self.running.snapshots.take_now().await;
+        let snapshot = snapshot.map_err(io::Error::other)?;
+        hold.retain_after(snapshot.position().index);
+        Ok(snapshot)
+    }
+
+    fn set_starting(&self) {
+        self.monitor.set_end(None);
+        self.publish(|shipped| {
+            shipped.starting = true;
+            shipped.problem.clear();
+        });
+    }
+
+    fn set_started(&self, start: Start) -> End {
         self.shipped.send_modify(|shipped| {
             shipped.chains_started += u64::from(start.is_new);
             if let Some(gap_ms) = start.gap_ms {
@@ -263,7 +258,7 @@ impl Shipper {
             }
             shipped.chain_from_ms = start.end.wall_time_ms;
         });
-        Ok(start.end)
+        start.end
     }
 }
 

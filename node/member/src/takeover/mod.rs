@@ -12,6 +12,7 @@
 mod permission;
 mod seal;
 mod successor;
+mod withdrawal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,8 +42,6 @@ const HEARTBEAT_MS: u64 = 30_000;
 pub(super) struct Takeover {
     /// Why the last look for a successor failed. Empty if it succeeded.
     problem: watch::Sender<String>,
-    /// A permission whose withdrawal must still be shipped.
-    withdrawn: watch::Sender<Option<v1::BackupDestination>>,
     /// Signals that the problem or the clearance may have changed.
     pub changed: watch::Sender<()>,
 }
@@ -55,7 +54,7 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
         () = renew_clearance(&member, &running) => {}
         () = heartbeat(&running) => {}
         () = seal::ship(&member, &running) => {}
-        () = permission::ship_withdrawals(&member, &running) => {}
+        () = withdrawal::ship_all(&member, &running) => {}
     }
 }
 

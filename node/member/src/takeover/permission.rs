@@ -1,7 +1,4 @@
 //! Allows takeover, and withdraws the permission.
-//!
-//! A standby learns of a withdrawal only from the shipped log. So the member that commits one ships it, and looks for a
-//! successor until then.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +6,12 @@ use std::time::Duration;
 use taskstore_proto::v1::BackupDestination;
 use tokio::time::{sleep, timeout};
 
-use super::POLL_INTERVAL;
 use super::successor::{self, Found};
+use super::{POLL_INTERVAL, withdrawal};
 use crate::Member;
 use crate::config::SHARED_CLUSTER_ID;
 use crate::running::{AdminError, Running};
-use crate::shipping::{Shipping, ShippingSpec};
+use crate::shipping::ShippingSpec;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::standby::markers;
@@ -24,8 +21,6 @@ use state::model::{Encoded, Feature};
 /// A withdrawal goes ahead without the bucket, because it is the way to end the wait for a bucket that is lost. This
 /// is less than the operator's timeout for the call.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the member then tries to reach the bucket. It may have been deleted.
-const SHIP_TIMEOUT: Duration = Duration::from_hours(24);
 const BEGUN: &str = "a takeover has begun, so the permission and its url cannot change";
 
 #[derive(Debug, thiserror::Error)]
@@ -70,11 +65,10 @@ impl Member {
             }
             successor::check(running, &archive, last).await?;
         }
-        running.commit_takeover(wanted).await?;
         if withdrawn.is_some() {
-            self.takeover.withdrawn.send_replace(withdrawn);
+            withdrawal::remember(running, withdrawn).await;
         }
-        Ok(())
+        Ok(running.commit_takeover(wanted).await?)
     }
 
     /// Makes a standalone store's permission match its arguments, and ships its log if it allows takeover. Fails if the
@@ -85,6 +79,10 @@ impl Member {
             url: target.destination.url.clone(),
             ..BackupDestination::default()
         });
+        // A standby may have taken over while the store was down.
+        if let Some(withdrawn) = withdrawal::unshipped(running).await {
+            let _ = timeout(LOOKUP_TIMEOUT, self.undo_withdrawal(running, &withdrawn)).await;
+        }
         let mut problem = String::new();
         while running.takeover_destination() != wanted {
             if running
@@ -111,6 +109,20 @@ impl Member {
         Ok(())
     }
 
+    /// Restores the permission if a standby got there first, so that the store seals itself. Only the leader can.
+    /// Returns whether there is a successor.
+    pub(super) async fn undo_withdrawal(
+        &self,
+        running: &Running,
+        withdrawn: &BackupDestination,
+    ) -> Result<bool, Error> {
+        let has_successor = self.has_successor(running, withdrawn).await?;
+        if has_successor && running.leads() {
+            let _ = running.commit_takeover(Some(withdrawn.clone())).await;
+        }
+        Ok(has_successor)
+    }
+
     async fn takeover_archive(&self, destination: &BackupDestination) -> Result<Archive, Error> {
         let target = self.takeover_target(destination)?;
         target.archive(&self.config.member).await
@@ -128,7 +140,7 @@ impl Member {
 }
 
 impl Running {
-    fn takeover_destination(&self) -> Option<BackupDestination> {
+    pub(super) fn takeover_destination(&self) -> Option<BackupDestination> {
         self.takeover().map(|row| row.destination.0)
     }
 
@@ -140,58 +152,5 @@ impl Running {
         (self.takeover_destination() == wanted)
             .then_some(())
             .ok_or_else(|| AdminError::Rejected(BEGUN.into()))
-    }
-}
-
-pub async fn ship_withdrawals(member: &Member, running: &Arc<Running>) {
-    let mut withdrawals = member.takeover.withdrawn.subscribe();
-    while withdrawals.wait_for(Option::is_some).await.is_ok() {
-        let Some(destination) = member.takeover.withdrawn.send_replace(None) else {
-            continue;
-        };
-        let shipped = timeout(SHIP_TIMEOUT, ship_withdrawal(member, running, &destination));
-        let problem = tokio::select! {
-            shipped = shipped => match shipped {
-                Ok(shipped) => shipped.err().map(|error| error.to_string()),
-                Err(_) => Some("the bucket is unavailable".into()),
-            },
-            _ = withdrawals.wait_for(Option::is_some) => None,
-        };
-        if let Some(problem) = problem {
-            tracing::warn!(
-                problem,
-                "the withdrawal of the takeover permission was not shipped, so do not promote a standby"
-            );
-        }
-    }
-}
-
-/// If a standby got there first, the permission is restored, and the store seals itself.
-async fn ship_withdrawal(
-    member: &Member,
-    running: &Arc<Running>,
-    destination: &BackupDestination,
-) -> Result<(), Error> {
-    let target = member.takeover_target(destination)?;
-    let (shipping, (index, _)) = (Shipping::default(), running.applied());
-    loop {
-        let is_shipped = shipping.shipped_index() >= index;
-        match member.has_successor(running, destination).await {
-            Ok(false) if is_shipped => return Ok(()),
-            Ok(false) => {
-                let spec = Some(ShippingSpec::unthrottled(target.clone()));
-                shipping.configure(running.clone(), &member.backups, spec);
-            }
-            Ok(true)
-                if running
-                    .commit_takeover(Some(destination.clone()))
-                    .await
-                    .is_ok() =>
-            {
-                return Ok(());
-            }
-            Ok(true) | Err(_) => {}
-        }
-        sleep(POLL_INTERVAL).await;
     }
 }

@@ -12,7 +12,7 @@ use crate::{limits, schema};
 const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
 /// Service methods that the first release lacks. They have a default body, so that older implementations compile.
-const ADDED: [&str; 9] = [
+const ADDED: [&str; 10] = [
     "check_leases",
     "count",
     "delete_namespace",
@@ -22,6 +22,7 @@ const ADDED: [&str; 9] = [
     "promote",
     "set_quotas",
     "set_takeover",
+    "ship_log_at_stop",
 ];
 
 /// Returns `taskstore_proto::v1`.

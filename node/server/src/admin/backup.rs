@@ -70,6 +70,14 @@ pub fn ship_log(
     Ok(Box::pin(stream))
 }
 
+pub fn ship_log_at_stop(member: &Member, request: v1::ShipLogAtStopRequest) -> Result<(), Status> {
+    let target = request.destination.map(|it| target(member, Some(it)));
+    member
+        .shipping
+        .set_stop_target(target.transpose()?, &member.config.member);
+    Ok(())
+}
+
 pub async fn check(
     member: &Member,
     request: v1::CheckDestinationRequest,
@@ -102,7 +110,8 @@ pub async fn find_predecessors(
     request: v1::FindPredecessorsRequest,
 ) -> Result<v1::FindPredecessorsResponse, Status> {
     let has_data = member.running().is_some_and(|it| it.applied().0 > 0);
-    if !has_data {
+    let is_own = has_data || request.starts_empty;
+    if !is_own {
         let destination = request.destination.clone();
         let checked = check(member, v1::CheckDestinationRequest { destination }).await?;
         if !checked.missing.is_empty() {
@@ -116,11 +125,22 @@ pub async fn find_predecessors(
     let archive = connect(member, &target(member, request.destination)?).await?;
     let search = Search {
         store: &request.store,
-        own: has_data.then_some(&archive.lineage.cluster_id),
+        own: is_own.then_some(&archive.lineage),
         ignored: &request.ignored,
+        strangers: &member.strangers,
     };
     let predecessors = search.run(&archive.bucket).await.map_err(status)?;
-    Ok(v1::FindPredecessorsResponse { predecessors })
+    let mut problems = predecessors.iter().filter(|it| !it.problem.is_empty());
+    match problems.next().filter(|_| !request.accepts_problems) {
+        Some(it) => Err(Status::data_loss(format!(
+            "cluster {}: {}",
+            it.cluster_id, it.problem
+        ))),
+        None => Ok(v1::FindPredecessorsResponse {
+            predecessors,
+            recorded: is_own,
+        }),
+    }
 }
 
 pub async fn prune(

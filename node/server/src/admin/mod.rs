@@ -250,6 +250,14 @@ impl Admin for AdminService {
         Ok(Response::new(stream))
     }
 
+    async fn ship_log_at_stop(
+        &self,
+        request: Request<v1::ShipLogAtStopRequest>,
+    ) -> RpcResult<v1::ShipLogAtStopResponse> {
+        backup::ship_log_at_stop(&self.member, request.into_inner())?;
+        Ok(Response::new(v1::ShipLogAtStopResponse {}))
+    }
+
     async fn prune_backups(
         &self,
         request: Request<v1::PruneBackupsRequest>,

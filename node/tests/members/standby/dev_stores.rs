@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use cluster::Bucket;
 use serde_json::json;
@@ -151,4 +152,49 @@ async fn a_restart_without_the_flags_still_seals_and_encrypts() {
         let content = fs::read(segment.unwrap().path()).unwrap();
         assert!(!String::from_utf8_lossy(&content).contains("secret-"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_withdrawal_that_was_not_shipped_survives_a_restart() {
+    let bucket = new_bucket();
+    let mut primary = primary_with("a", tempdir().unwrap(), &bucket).await;
+    primary.0.process.kill();
+    bucket.toggle_outage().unwrap();
+    primary.restart();
+    primary.client().create(create("b")).await.unwrap();
+    primary.0.process.kill();
+    bucket.toggle_outage().unwrap();
+
+    run_restore(
+        &bucket,
+        &tempdir().unwrap(),
+        &["--follow", "--promote=failover"],
+    )
+    .ok();
+    primary.restart();
+    let client = primary.client().with_deadline(Duration::from_secs(3));
+    client
+        .create(create("c"))
+        .await
+        .expect_err("two stores accept writes");
+    primary.until(|| primary.log().contains("a standby is taking over"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_standby_is_not_promoted_too() {
+    let (bucket, dir, copy) = (new_bucket(), tempdir().unwrap(), tempdir().unwrap());
+    let primary = primary_with("a", tempdir().unwrap(), &bucket).await;
+    follow_briefly(&primary, &bucket, dir.path());
+    let mut cp = std::process::Command::new("cp");
+    assert!(
+        cp.arg("-r")
+            .arg(dir.path().join("data"))
+            .arg(copy.path())
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    run_restore(&bucket, &dir, &SWITCHOVER).ok();
+    run_restore(&bucket, &copy, &SWITCHOVER).assert_failed("has taken over");
 }

@@ -10,6 +10,7 @@
 pub mod conflict;
 pub mod destination;
 mod execution;
+mod recoverable;
 mod restore_test;
 mod retention;
 pub mod schedule;
@@ -57,6 +58,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         invalid,
         validation,
         unshipped,
+        unrecoverable: recoverable::problem(draft, &scope),
         is_pruning_postponed: pruned.is_some_and(|pruned| pruned.is_postponed),
         verified,
     });

@@ -2,7 +2,7 @@
 //! operator keeps the same one.
 
 use crds::conditions::message;
-use crds::{ConditionType, Reason};
+use crds::{ConditionType, MemberId, Reason};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -11,7 +11,7 @@ use super::shipper;
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
 use crate::world::backups::{Attempts, Call, Reply, Request, Shipping, Subject, latest};
-use crate::world::short;
+use crate::world::{digest, short};
 
 /// The request is repeated at this interval, which also stops a former shipper that was unreachable when it was
 /// replaced.
@@ -37,6 +37,14 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
     if draft.plan.backup().shipper != Some(member) {
         draft.record_backup(|known| known.shipper = Some(member));
         return last_error(draft);
+    }
+    ship_at_stop(draft, scope, member);
+    let successor = scope
+        .shipped(draft.observed)
+        .and_then(|it| it.successor.clone());
+    // A store that allows takeover seals itself instead.
+    if successor.is_some() && !scope.policy.allow_takeover {
+        draft.plan.progress.superseded_by = successor;
     }
     let last = &draft.requests().shipping;
     let limit = scope.policy.bytes_per_second_max.as_ref();
@@ -70,6 +78,32 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
         draft.act(BackupAction::Ship { call, instead_of });
     }
     message
+}
+
+/// Gives every member the destination, so that the last one to stop ships the last writes.
+fn ship_at_stop(draft: &mut Draft<'_>, scope: &BackupScope<'_>, shipper: MemberId) {
+    let mut pods = Vec::from_iter(draft.observed.pods.values());
+    pods.retain(|pod| scope.has_access(draft, pod.member));
+    // A container that is not Ready yet may not have got the request.
+    let containers = Vec::from_iter(pods.iter().map(|pod| (&pod.uid, &pod.container, pod.ready)));
+    let subject = Subject::LogAtStop {
+        location: scope.location.clone(),
+        pods: digest(&containers),
+    };
+    let attempts = match latest(&draft.requests().at_stop, &subject) {
+        None => Some(Attempts::default()),
+        Some(request) => request.failure().and_then(|it| retry(draft, request, it)),
+    };
+    if let Some(attempts) = attempts {
+        let call = Call {
+            attempts,
+            ..Call::first(subject, shipper)
+        };
+        draft.act(BackupAction::ShipAtStop(
+            call,
+            pods.iter().map(|pod| pod.member).collect(),
+        ));
+    }
 }
 
 /// Returns the attempts so far if the request is due again, and why the log is not shipped.

@@ -10,11 +10,12 @@ use crds::MemberId;
 use crds::job::{AdoptStep, Job};
 
 use crate::plan::draft::Draft;
-use crate::plan::init::{bootstrap, from_pvcs};
+use crate::plan::init::from_pvcs;
+use crate::plan::init::start::{self, Volumes};
 use crate::plan::maintenance::healing;
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::world::{Phase, Report, StartMode, quorum};
+use crate::world::{Phase, Report, StartMode, VolumeState, quorum};
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str, members: &[MemberId]) {
     for member in members {
@@ -74,7 +75,7 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     let undamaged: BTreeSet<MemberId> = undamaged.iter().map(|(member, _)| *member).collect();
     let Some(newest) = newest else {
         resume_bootstrap(draft, cluster_id, reports);
-        return from_pvcs::offer(draft, reports);
+        return offer_recovery(draft, cluster_id, reports);
     };
     let configurations = [committed, Some(newest)].into_iter().flatten();
     let halves = configurations.clone();
@@ -83,8 +84,11 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
         let needed = quorum::needed(half.len());
         if !half.is_empty() && present < needed {
             draft.wait(Waiting::AdoptionQuorum(half.clone(), present, needed));
-            return from_pvcs::offer(draft, reports);
+            return offer_recovery(draft, cluster_id, reports);
         }
+    }
+    if !start::plan(draft, cluster_id, &members(reports), contents(reports)) {
+        return;
     }
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
@@ -102,10 +106,45 @@ fn resume_bootstrap(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberI
         // that never started.
         return draft.wait(Waiting::Damaged(*member, report.damage.clone()));
     }
-    let untouched = reports.iter().all(|(_, report)| report.is_empty());
-    if !untouched || reports.len() != draft.replicas() {
+    if !reports.iter().all(|(_, report)| report.is_empty()) {
         return draft.wait(Waiting::NothingToAdopt);
     }
-    let founders = reports.iter().map(|(member, _)| *member);
-    bootstrap::begin(draft, cluster_id, founders.collect());
+    let is_emptied = |(member, report): &(MemberId, &Report)| {
+        let volume = draft.observed.volume_of(*member);
+        report.phase == Phase::Blank && volume.is_some_and(|it| it.state == VolumeState::Formatted)
+    };
+    let volumes = match reports.iter().any(is_emptied) {
+        true => Volumes::Blank,
+        false => Volumes::Unused {
+            is_complete: reports.len() == draft.replicas(),
+        },
+    };
+    start::plan(draft, cluster_id, &members(reports), volumes);
+}
+
+/// Names the volumes that a recovery could start from, and says if the bucket is ahead of them.
+fn offer_recovery(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report)]) {
+    if from_pvcs::offer(draft, reports) {
+        start::plan(draft, cluster_id, &members(reports), contents(reports));
+    }
+}
+
+fn members(reports: &[(MemberId, &Report)]) -> Vec<MemberId> {
+    reports.iter().map(|(member, _)| *member).collect()
+}
+
+/// Returns the end of the longest log.
+fn contents(reports: &[(MemberId, &Report)]) -> Volumes {
+    let ends = reports.iter().filter_map(|(member, report)| {
+        let incarnation = report
+            .stamped
+            .as_ref()
+            .map_or(member.incarnation(), |it| it.incarnation);
+        Some((incarnation, report.raft.as_ref()?.position?.last.index))
+    });
+    let (incarnation, last_index) = ends.max().unwrap_or_default();
+    Volumes::Used {
+        incarnation,
+        last_index,
+    }
 }

@@ -6,14 +6,10 @@ use crds::job::{BootstrapStep, Job};
 
 use crate::actions::{MemberAction, VolumeAction};
 use crate::plan::draft::Draft;
+use crate::plan::init::search;
 use crate::plan::maintenance::access;
 use crate::plan::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
-
-pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
-    draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
-    draft.set_identity(cluster_id, founders, false);
-}
 
 pub fn plan(draft: &mut Draft<'_>) {
     let (identity, observed) = (draft.identity, draft.observed);
@@ -30,6 +26,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if draft.plan.progress.identity.as_ref() == Some(identity)
         && format_volumes(draft, founders)
         && let Some(first) = founders.first()
+        && search::record_store(draft, *first)
     {
         draft.step(Job::Bootstrap(BootstrapStep::Initialize(founders.clone())));
         access::begin(draft, founders);

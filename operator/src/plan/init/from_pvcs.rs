@@ -123,15 +123,17 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     true
 }
 
-/// Suggests `spec.recovery.fromClaims` when an adoption is not possible.
-pub fn offer(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) {
+/// Suggests `spec.recovery.fromClaims` when an adoption is not possible. Returns false if no volume is readable.
+pub fn offer(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     let claims = reports.iter().filter_map(|(member, report)| {
         let is_readable = report.stamped.is_some() || report.phase == Phase::Recovering;
         let volume = draft.observed.volume_of(*member);
         Some(volume.filter(|_| is_readable)?.name.clone())
     });
     let claims: Vec<String> = claims.collect();
-    if !claims.is_empty() {
+    let is_possible = !claims.is_empty();
+    if is_possible {
         draft.wait(Waiting::RecoverablePvcs(claims));
     }
+    is_possible
 }

@@ -9,15 +9,15 @@ use crds::MemberId;
 use crds::job::{AdoptStep, Job};
 
 use crate::plan::draft::Draft;
-use crate::plan::init::{
-    FIRST_INCARNATION, adoption, bootstrap, from_pvcs, predecessor, restored_pods,
-};
+use crate::plan::init::start::{self, Volumes};
+use crate::plan::init::{FIRST_INCARNATION, adoption, from_pvcs, leftovers, restored_pods};
 use crate::plan::maintenance::{healing, objects};
 use crate::plan::restore;
 use crate::plan::waiting::Waiting;
 use crate::world::{Lifecycle, Owner, PodPhase, Restore, StartMode, Volume, VolumeState, uid};
 
 pub fn plan(draft: &mut Draft<'_>) {
+    leftovers::delete_pods(draft);
     let earlier = earlier_objects(draft);
     if !earlier.is_empty() {
         return draft.wait(Waiting::EarlierObjects(earlier));
@@ -65,7 +65,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         let first = MemberId::new(FIRST_INCARNATION, draft.next_number());
         return match draft.cluster.spec.restored_by {
             Some(_) => restore::begin(draft),
-            None => bootstrap_from(draft, uid(draft.cluster), first),
+            None => _ = start::plan(draft, uid(draft.cluster), &[first], Volumes::New),
         };
     };
     let mut members: Vec<MemberId> = volumes.iter().map(|volume| volume.member).collect();
@@ -75,7 +75,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         match draft.cluster.spec.restored_by {
             Some(_) => restore::resume(draft, &cluster_id, first),
             // No volume was ever formatted, so no membership exists and the bootstrap can restart.
-            None => bootstrap_from(draft, &cluster_id, first),
+            None => _ = start::plan(draft, &cluster_id, &members, Volumes::New),
         }
     } else if is_restored {
         restored_pods::plan(draft, &cluster_id);
@@ -87,15 +87,6 @@ pub fn plan(draft: &mut Draft<'_>) {
     } else {
         draft.begin(Job::Adopt(AdoptStep::Inspect(members)));
     }
-}
-
-/// Bootstraps `spec.replicas` founders, numbered from `first`, unless there is a predecessor to recover.
-fn bootstrap_from(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
-    if !predecessor::may_start_empty(draft, cluster_id, first) {
-        return;
-    }
-    let founders = (first.0..).take(draft.replicas()).map(MemberId);
-    bootstrap::begin(draft, cluster_id, founders.collect());
 }
 
 /// Rebuilds a lost status from the running leader, without stopping anything.

@@ -5,8 +5,10 @@ pub mod bootstrap;
 pub mod founders;
 pub mod from_pvcs;
 pub mod identity;
-mod predecessor;
+mod leftovers;
 mod restored_pods;
+mod search;
+mod start;
 
 /// An incarnation is the cluster's epoch. Each restore or recovery starts a higher one.
 pub const FIRST_INCARNATION: u16 = 1;

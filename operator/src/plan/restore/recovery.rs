@@ -96,6 +96,13 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
             );
             return draft.wait(Waiting::Standby(Reason::AnotherSuccessor, message));
         }
+        Some((Blocker::Unreadable, problem)) => (
+            Reason::LogUnreadable,
+            format!(
+                "cannot recover cluster {id}: {problem}; bring back that object or its key, or delete this cluster and \
+                 create a TaskStoreRestore with an earlier target"
+            ),
+        ),
         // The member needs the permission only until it gets the request.
         Some((blocker, problem)) if *blocker != Blocker::TakeoverNotAllowed => (
             standby::explain(*blocker).0,

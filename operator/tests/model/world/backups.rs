@@ -11,8 +11,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::actions::{Action, BackupAction};
 use operator::world::backups::{
-    Backup, BackupProgress, Call, DestinationCheck, Failure, PruneResult, Reply, Request, Shipping,
-    Subject,
+    Backup, BackupProgress, Call, DestinationCheck, Failure, Found, PruneResult, Reply, Request,
+    Shipping, Subject,
 };
 use operator::world::{Lifecycle, RestoreTestPod};
 
@@ -193,7 +193,11 @@ impl World {
                 self.end_shipping(call.member);
                 self.objects.backups.requests.shipping = Some(order(call, sent_at));
             }
+            Action::Backup(BackupAction::ShipAtStop(call, _)) => {
+                self.objects.backups.requests.at_stop = Some(order(call, sent_at));
+            }
             Action::Backup(BackupAction::StopShipping(call)) => {
+                self.objects.backups.requests.at_stop = None;
                 self.end_shipping(call.member);
                 self.objects.backups.requests.shipping = Some(order(call, sent_at));
             }
@@ -315,7 +319,10 @@ impl World {
                     is_final: false,
                     at: self.now,
                 }),
-                false => Reply::Received(self.predecessors()),
+                false => Reply::Received(Found {
+                    predecessors: self.predecessors(),
+                    is_recorded: self.raft.config.is_some(),
+                }),
             };
         }
         if let Some(order) = requests.backup.as_mut() {
@@ -347,6 +354,9 @@ impl World {
             .map(|cluster_id| Predecessor {
                 cluster_id,
                 last_write: Time(self.now),
+                incarnation: 1,
+                last_index: 1,
+                problem: None,
             })
             .collect()
     }

@@ -1,0 +1,81 @@
+//! Checks with a few small requests that a restore would work: the newest backup, and the first and the last segment
+//! after it. Only a restore test finds a segment that is missing between them.
+
+use std::collections::BTreeSet;
+
+use crate::error::Error;
+use crate::heartbeat::require_shipped;
+use crate::layout::{Archive, BackupName};
+use crate::log::replay::{RecoveryTarget, replay};
+use crate::log::ship::{End, end};
+use crate::manifest::Manifest;
+use crate::restore::{RestoreSource, choose};
+use crate::verify::read_manifest;
+
+#[derive(Default)]
+pub struct Check {
+    /// The segment that continues this backup. Finding it takes a listing of all later ones.
+    first_segment: Option<(BackupName, u64)>,
+}
+
+impl Check {
+    /// Fails as a restore up to `shipped` would. Returns the end of the log, if it has a segment.
+    pub async fn run(&mut self, archive: &Archive, shipped: &End) -> Result<Option<End>, Error> {
+        let source = RestoreSource {
+            lineage: archive.lineage.clone(),
+            backup: None,
+            upto: RecoveryTarget::Latest,
+        };
+        let backup = read_manifest(archive, &choose(archive, &source).await?.name).await?;
+        check_parts(archive, &backup).await?;
+        if shipped.begins_chain() {
+            return Ok(None);
+        }
+        if shipped.last.index > backup.log_id.index {
+            self.check_first_segment(archive, &backup).await?;
+        }
+        let end = end(archive, shipped.last.index).await?;
+        let last_index = end.map_or(0, |it| it.last.index).max(backup.log_id.index);
+        require_shipped(archive, last_index, shipped.last.index).map(|()| end)
+    }
+
+    async fn check_first_segment(
+        &mut self,
+        archive: &Archive,
+        backup: &Manifest,
+    ) -> Result<(), Error> {
+        if let Some((name, first_index)) = &self.first_segment
+            && *name == backup.name
+        {
+            return archive.bucket.probe(&archive.segment(*first_index)).await;
+        }
+        let remember = |first_index, _| {
+            self.first_segment = Some((backup.name.clone(), first_index));
+            Ok(())
+        };
+        let next = RecoveryTarget::Index(backup.log_id.index + 1);
+        replay(archive, backup.log_id, next, remember)
+            .await
+            .map(drop)
+    }
+}
+
+/// One key encrypts all parts, so only the first is read.
+async fn check_parts(archive: &Archive, backup: &Manifest) -> Result<(), Error> {
+    let listed = archive
+        .bucket
+        .objects(&archive.backup(&backup.name))
+        .await?;
+    let listed = BTreeSet::from_iter(listed.into_iter().map(|it| it.path));
+    let parts = Vec::from_iter(
+        backup
+            .parts
+            .iter()
+            .map(|it| archive.part(&backup.name, &it.name)),
+    );
+    let missing = parts.iter().find(|part| !listed.contains(*part));
+    match missing.or(parts.first()) {
+        Some(part) => archive.bucket.probe(part).await,
+        None => Ok(()),
+    }
+}
