@@ -78,3 +78,29 @@
     - file: node/storage/src/snapshot/payload_files.rs
       find: file.sync(Step::PayloadsSync)?;
       replace: if !BUG { file.sync(Step::PayloadsSync)?; }
+
+- name: replay-stops-early
+  edits:
+    - file: node/backup/src/log/replay.rs
+      find: reached.segments += 1;
+      replace: |
+        if BUG && reached.segments == 3 { break; }
+        reached.segments += 1;
+
+- name: voter-removed-without-quorum
+  edits:
+    - file: operator/src/world/quorum.rs
+      find: (alive < needed).then_some((alive, needed))
+      replace: (alive < needed && !BUG).then_some((alive, needed))
+
+- name: stop-ships-nothing
+  edits:
+    - file: node/member/src/shipping/mod.rs
+      find: let at_stop = lock(&self.at_stop).take().or_else(of_job);
+      replace: let at_stop = lock(&self.at_stop).take().or_else(of_job).filter(|_| !BUG);
+
+- name: old-volumes-adopted
+  edits:
+    - file: operator/src/plan/init/start/decision.rs
+      find: match newer.is_empty() {
+      replace: match newer.is_empty() || BUG {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::memory::InMemory;
@@ -27,6 +28,49 @@ pub struct Objects {
     modified: Mutex<BTreeMap<Path, SystemTime>>,
 }
 
+/// What the user and the provider do to the bucket. No fault affects that.
+impl Objects {
+    /// Returns the objects under this directory, in the order of their names.
+    pub async fn under(&self, dir: &str) -> Vec<Path> {
+        let listed = self
+            .content
+            .list(Some(&dir.into()))
+            .map_ok(|it| it.location);
+        listed.try_collect().await.expect("memory can be listed")
+    }
+
+    pub async fn read(&self, path: &str) -> Option<Bytes> {
+        self.content
+            .get(&path.into())
+            .await
+            .ok()?
+            .bytes()
+            .await
+            .ok()
+    }
+
+    pub async fn remove(&self, path: &Path) {
+        let _ = self.content.delete(path).await;
+    }
+
+    /// Gives every object a new modification time, as a copy of the bucket does.
+    pub async fn copy(&self) {
+        for path in self.under("").await {
+            sleep(Duration::from_millis(2)).await;
+            lock(&self.modified).insert(path, sim_os::wall_time());
+        }
+    }
+
+    /// Returns the first index of each log segment in this directory of an incarnation, in order.
+    pub async fn segments(&self, dir: &str) -> Vec<(u64, Path)> {
+        let paths = self.under(&format!("{dir}/log")).await.into_iter();
+        let first_index = |path: &Path| path.filename()?.strip_suffix(".segment")?.parse().ok();
+        paths
+            .filter_map(|path| Some((first_index(&path)?, path)))
+            .collect()
+    }
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Health {
     /// How many outages are in progress.
@@ -42,7 +86,7 @@ pub struct Health {
 #[derive(Debug, Clone, derive_more::Display)]
 #[display("simulated bucket")]
 pub struct Connection {
-    objects: Arc<Objects>,
+    pub objects: Arc<Objects>,
     pub health: Arc<Mutex<Health>>,
 }
 
@@ -143,7 +187,11 @@ impl ObjectStore for Connection {
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         self.send().await?;
-        self.objects.content.list_with_delimiter(prefix).await
+        let mut listed = self.objects.content.list_with_delimiter(prefix).await?;
+        for object in &mut listed.objects {
+            object.last_modified = lock(&self.objects.modified)[&object.location].into();
+        }
+        Ok(listed)
     }
 
     async fn put_multipart_opts(

@@ -75,10 +75,23 @@ const INCIDENTS: [Fault; 10] = [
     Fault::PowerLoss,
 ];
 
+const DELAYS: [Fault; 8] = [
+    Fault::Pause,
+    Fault::Suspend,
+    Fault::Partition,
+    Fault::OneWayPartition,
+    Fault::PartialPartition,
+    Fault::SlowDisk,
+    Fault::PauseOperator,
+    Fault::SlowApiServer,
+];
+
 pub struct Faults {
     pub kubernetes: Rc<Kubernetes>,
     pub stores: [Store; 2],
     pub enabled: Vec<Fault>,
+    /// Faults widen the tolerances of the checks, so some runs have none but their incident.
+    pub is_quiet: bool,
     /// Ends all faults.
     pub healing: CancellationToken,
     /// A store loses at most one volume, because a second could take acknowledged writes with it.
@@ -160,6 +173,7 @@ impl Faults {
             site: target.store.name,
             during: started..Duration::MAX,
             is_bucket_outage: fault == Fault::BucketOutage,
+            delays_requests: DELAYS.contains(&fault),
         });
         self.apply(fault, target).await;
         history().faults[number].during.end = now();

@@ -17,6 +17,7 @@ mod checks;
 mod disk;
 mod faults;
 mod kubernetes;
+mod recreation;
 mod run;
 mod scenario;
 mod search;

@@ -7,18 +7,21 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use futures::future::{join, join_all};
-use sim_os::{Command, Machine, net, now};
+use serde_json::{Value, json};
+use sim_os::{Command, Machine, Process, net, now};
 use taskstore_api::TaskStoreClient;
 use taskstore_api::v1::TaskState;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::checks::quorum::{Member, Members};
 use crate::checks::{self, Invariant, Violation};
 use crate::faults::{Fault, Faults};
 use crate::kubernetes::api::resource::CLUSTERS;
 use crate::kubernetes::api::{items, text};
-use crate::kubernetes::{Hardware, Kubernetes, SITES};
+use crate::kubernetes::{Hardware, Kubernetes, Pod, SITES};
+use crate::recreation::{self, End, Recreation};
 use crate::run::{fail, history};
 use crate::store::{Store, until};
 use crate::timeline::{Milestone, reach, say};
@@ -30,7 +33,7 @@ const FAULT_SECONDS: u64 = 150;
 /// Limits for liveness. Each starts when the step before it is complete.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(90);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
-const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 const TASKS_TIMEOUT: Duration = Duration::from_mins(2);
 
 struct Scenario {
@@ -45,23 +48,30 @@ pub async fn run() -> Result<(), Violation> {
     let Scenario { faults, plan, .. } = &*scenario;
     let first = &faults.stores[0];
     spawn_local(scenario.clone().watch_members());
-    first.create(CLUSTERS, "TaskStoreCluster", first.name, plan.spec());
+    let spec = plan.spec();
+    recreation::generate_key();
+    first.create(CLUSTERS, "TaskStoreCluster", first.name, spec.clone());
     for store in &faults.stores {
         spawn_local(scenario.clone().start_clients(store.clone()));
     }
-    let has_backup = || first.object()["status"]["backup"]["recoverableTo"].is_string();
-    let is_usable = || first.is_ready() && has_backup();
+    let is_usable = || first.is_backed_up();
+    let end = Cell::new(None);
     let user = async {
         until(is_usable).await;
-        User {
-            plan: *plan,
-            faults,
-        }
-        .run()
-        .await
+        end.set(Some(match *plan {
+            Plan::Recreate(accident) => {
+                Recreation {
+                    faults,
+                    store: first,
+                    spec,
+                }
+                .run(accident)
+                .await?
+            }
+            plan => User { plan, faults }.run().await.map(|()| End::Serving)?,
+        }));
+        Ok(())
     };
-    let is_done = Cell::new(false);
-    let user = async { user.await.map(|()| is_done.set(true)) };
     let rest = async {
         // Most runs leave the bootstrap alone, so that their faults meet a store with data.
         if fastrand::u8(..4) > 0 {
@@ -69,8 +79,7 @@ pub async fn run() -> Result<(), Violation> {
                 .expect("bootstrapped", BOOTSTRAP_TIMEOUT, is_usable)
                 .await?;
         }
-        // Some takeovers meet only their incident, because other faults widen the tolerances of the checks.
-        let is_quiet = matches!(plan, Plan::Takeover(_)) && fastrand::u8(..3) == 0;
+        let is_quiet = faults.is_quiet;
         let loops = if is_quiet { 0 } else { pick(&[1, 1, 2, 3, 4]) };
         let loops = join_all((0..loops).map(|_| faults.inject()));
         let power_cuts = async {
@@ -90,11 +99,24 @@ pub async fn run() -> Result<(), Violation> {
         tokio::join!(loops, power_cuts, heal, admins);
         if *plan == Plan::Nothing {
             scenario.serve_with_a_quorum(first).await?;
+            scenario.scale_in_without_quorum(first).await;
         }
-        let last = &faults.stores[usize::from(!plan.moved().is_empty())];
-        last.expect("been restored", RECOVERY_TIMEOUT, || is_done.get())
-            .await?;
-        scenario.check_result().await
+        let (last, is_done) = (
+            &faults.stores[usize::from(!plan.moved().is_empty())],
+            || end.get().is_some(),
+        );
+        match plan {
+            // Each of its steps has a timeout.
+            Plan::Recreate(_) => until(is_done).await,
+            _ => {
+                last.expect("been restored", RECOVERY_TIMEOUT, is_done)
+                    .await?
+            }
+        }
+        match end.get() {
+            Some(End::Stalled) => Ok(()),
+            _ => scenario.check_result().await,
+        }
     };
     tokio::try_join!(user, rest).map(drop)
 }
@@ -117,6 +139,8 @@ impl Scenario {
         let faults = Faults {
             stores: SITES.map(store),
             enabled,
+            is_quiet: matches!(plan, Plan::Takeover(_) | Plan::Recreate(_))
+                && fastrand::u8(..3) == 0,
             kubernetes,
             healing: CancellationToken::new(),
             lost_volumes: Default::default(),
@@ -130,7 +154,7 @@ impl Scenario {
         }
     }
 
-    /// Fails if a member finds an intact volume damaged.
+    /// Records which members are down. Fails if one finds an intact volume damaged.
     async fn watch_members(self: Rc<Self>) {
         loop {
             sleep(Duration::from_secs(1)).await;
@@ -143,6 +167,10 @@ impl Scenario {
                         fail(Invariant::NoCrash.broken(format!("{} is damaged", member["pod"])));
                     }
                 }
+                let before = history().members.remove(store.name).unwrap_or_default();
+                history()
+                    .members
+                    .insert(store.name, members(store, &before));
                 match text(&object, "/status/operation/kind") {
                     "ScaleOut" | "ScaleIn" => reach(Milestone::Scaled),
                     "Replace" => reach(Milestone::Replaced),
@@ -169,25 +197,64 @@ impl Scenario {
         })
     }
 
-    /// Each client knows only one store, so it keeps calling an old primary, as an SQS client would.
+    /// Each client knows only one store, so it keeps calling an old primary, as an SQS client would. A recreated store
+    /// has another CA, so it gets new clients.
     async fn start_clients(self: Rc<Self>, store: Store) {
-        until(|| store.is_ready()).await;
-        for (number, machine) in store.client_machines.iter().enumerate() {
-            let (name, ip) = (
-                format!("{}-c{number}", store.name),
-                store.kubernetes.new_ip(),
-            );
-            let connect = self
-                .client(&store, name.clone())
-                .expect("a ready store has a CA");
-            net::assign(ip, *machine);
-            let main = move || async move {
-                tokio::spawn(connect().remove(number).only_read());
-                join_all(connect().into_iter().map(Client::run)).await;
-                unreachable!("a worker never stops")
-            };
-            Command::new(name, *machine, ip, main).spawn();
+        let (mut known, mut clients) = (BTreeSet::new(), Vec::new());
+        let uid = || text(&store.object(), "/metadata/uid").to_owned();
+        loop {
+            until(|| store.is_ready() && known.insert(uid())).await;
+            clients.drain(..).for_each(Process::kill);
+            for (number, machine) in store.client_machines.iter().enumerate() {
+                let name = format!("{}-c{}{number}", store.name, known.len());
+                let connect = self
+                    .client(&store, name.clone())
+                    .expect("a ready store has a CA");
+                let ip = store.kubernetes.new_ip();
+                net::assign(ip, *machine);
+                let main = move || async move {
+                    tokio::spawn(connect().remove(number).only_read());
+                    join_all(connect().into_iter().map(Client::run)).await;
+                    unreachable!("a worker never stops")
+                };
+                clients.push(Command::new(name, *machine, ip, main).spawn());
+            }
         }
+    }
+
+    /// Takes most of the remaining voters down while a scale-in waits for its disruption budget. Random faults seldom
+    /// meet that moment.
+    async fn scale_in_without_quorum(&self, store: &Store) {
+        let _ = timeout(QUORUM_TIMEOUT, until(|| store.is_settled())).await;
+        if store.replicas() != 5 || !store.is_settled() {
+            return;
+        }
+        let paused = &store.kubernetes.are_controllers_paused;
+        paused.set(true);
+        store.edit(json!({"replicas": 3}));
+        sleep(Duration::from_secs(3)).await;
+        let object = store.object();
+        let (status, leaving) = (
+            &object["status"],
+            items(&object["status"]["operation"]["members"]),
+        );
+        let stays = |it: &&Value| !leaving.contains(&it["id"]) && it["pod"] != status["leader"];
+        let followers = items(&status["members"]).iter().filter(stays).take(2);
+        let followers = Vec::from_iter(followers.map(|it| text(it, "/pod")));
+        let node = |pod: &Pod| {
+            followers
+                .contains(&&*pod.key.name)
+                .then(|| pod.node.clone())
+        };
+        say!("{followers:?} stay down during a scale-in");
+        reach(Milestone::ScaleInWithoutQuorum);
+        let outage = async {
+            sleep(Duration::from_secs(15)).await;
+            paused.set(false);
+            sleep(Duration::from_secs(10)).await;
+        };
+        let nodes = self.faults.of_pods(&store.nodes(), node);
+        self.faults.power_cycle(&nodes, outage).await;
     }
 
     /// A store must accept writes while a minority of its voters stays down or isolated, even from a client of theirs.
@@ -300,5 +367,36 @@ impl Scenario {
             )?;
         }
         Ok(())
+    }
+}
+
+fn members(store: &Store, before: &Members) -> Members {
+    let (object, pods) = (store.object(), store.kubernetes.pods.borrow());
+    let member = |status: &Value| {
+        let (id, name) = (status["id"].as_u64()?, text(status, "/pod"));
+        let pod = pods
+            .values()
+            .find(|it| it.key.name == name && it.node.machine.is_up());
+        let container = pod.and_then(|it| it.container.as_ref());
+        let since = || {
+            before
+                .get(&id)
+                .and_then(|it| it.down_since)
+                .unwrap_or_else(now)
+        };
+        let member = Member {
+            pod: name.into(),
+            is_voter: status["role"] == "Voter",
+            is_ready: container.is_some_and(|it| it.is_ready() && !it.is_terminating()),
+            down_since: container.is_none().then(since),
+        };
+        Some((id, member))
+    };
+    match text(&object, "/status/operation/kind") {
+        "RestoreInPlace" => Members::new(),
+        _ => items(&object["status"]["members"])
+            .iter()
+            .filter_map(member)
+            .collect(),
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use sim_os::Machine;
 use taskstore_api::{Endpoints, Pem, Trust};
 
+use crate::bucket::Objects;
 use crate::checks::{Invariant, Violation};
 use crate::kubernetes::api::resource::{CLUSTERS, CONFIG_MAPS};
 use crate::kubernetes::api::{Key, Object, items, text};
@@ -75,6 +76,25 @@ impl Store {
 
     pub fn is_ready(&self) -> bool {
         self.condition("Ready")["status"] == "True"
+    }
+
+    /// Whether the store serves, and has a backup.
+    pub fn is_backed_up(&self) -> bool {
+        self.is_ready() && self.object()["status"]["backup"]["recoverableTo"].is_string()
+    }
+
+    pub fn bucket(&self) -> &Objects {
+        &self.kubernetes.sites[self.name].bucket.objects
+    }
+
+    /// The directory of the current incarnation in the bucket.
+    pub fn bucket_dir(&self) -> String {
+        let identity = &self.object()["status"]["identity"];
+        format!(
+            "stores/{}/{}",
+            text(identity, "/clusterId"),
+            identity["incarnation"]
+        )
     }
 
     /// The nodes with a pod of this store, each once. That of the last known leader comes first.

@@ -15,6 +15,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::checks::history::Entry;
+use crate::checks::quorum;
 use crate::lock;
 use crate::run::{fail, history};
 
@@ -53,6 +54,11 @@ pub enum Milestone {
     LosslessTakeover,
     LossyTakeover,
     Split,
+    Recovered,
+    RecoveryStalled,
+    BucketRepaired,
+    Superseded,
+    ScaleInWithoutQuorum,
 }
 
 pub fn reach(milestone: Milestone) {
@@ -89,7 +95,13 @@ pub fn until(end: Duration) -> Vec<String> {
 pub fn init(is_verbose: bool) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|_| is_verbose);
     let wanted = wanted.unwrap_or_else(|| format!("info,{}", raft::QUIET));
-    let traces = [storage::APPLIED, storage::LOG_FULL, raft::LEADING].join("=trace,");
+    let traces = [
+        storage::APPLIED,
+        storage::LOG_FULL,
+        raft::LEADING,
+        raft::SETTING_VOTERS,
+    ]
+    .join("=trace,");
     let filter = EnvFilter::new(format!("{wanted},sim=info,{traces}=trace"));
     let recorder = Recorder { is_verbose };
     tracing_subscriber::registry()
@@ -113,6 +125,7 @@ impl<S: Subscriber> Layer<S> for Recorder {
             storage::APPLIED => return applied(event),
             storage::LOG_FULL => return reach(Milestone::LogFull),
             raft::LEADING => return leading(event),
+            raft::SETTING_VOTERS => return setting_voters(event, &process.name()),
             _ => {}
         }
         let (at, is_log) = (sim_os::now(), target != "sim");
@@ -154,6 +167,15 @@ fn leading(event: &Event<'_>) {
     let [member, term, membership_term] = numbers(event).map(|it| it as u64);
     let checked = history().leading(MemberId(member), term, membership_term);
     checked.unwrap_or_else(|violation| fail(violation));
+}
+
+fn setting_voters(event: &Event<'_>, pod: &str) {
+    let site = pod.split('-').next().unwrap_or_default();
+    event.record(&mut |_: &Field, voters: &dyn fmt::Debug| {
+        let voters: Vec<u64> = serde_json::from_str(&format!("{voters:?}")).expect("a list of ids");
+        let checked = quorum::check_voters(&history(), site, &voters, sim_os::now());
+        checked.unwrap_or_else(|violation| fail(violation));
+    });
 }
 
 fn numbers<const COUNT: usize>(event: &Event<'_>) -> [u128; COUNT] {

@@ -1,7 +1,9 @@
 //! What the user does besides running the store: a takeover, a restore after a disaster, or a restore in place.
+//! `recreation` has the recovery from the same manifest.
 
 use std::time::Duration;
 
+use clap::ValueEnum;
 use futures::future::{FutureExt, OptionFuture};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -13,6 +15,7 @@ use crate::faults::Faults;
 use crate::kubernetes::api::resource::{BACKUPS, CLUSTERS, PVCS, RESTORES};
 use crate::kubernetes::api::{Key, Object, text};
 use crate::pick;
+use crate::recreation::Accident;
 use crate::run::history;
 use crate::store::{Store, until};
 use crate::timeline::{Milestone, reach, say};
@@ -26,16 +29,21 @@ pub enum Plan {
     /// The first store is destroyed, and restored in the second site.
     Disaster,
     RestoreInPlace,
+    /// The first store is lost, and its manifest is applied again.
+    Recreate(Accident),
 }
 
 impl Plan {
     pub fn random() -> Plan {
         let (whole, split) = (Plan::Takeover(NAMESPACES), Plan::Takeover(&NAMESPACES[..1]));
+        let recreate = Plan::Recreate(pick(Accident::value_variants()));
         let others = [
             Plan::Nothing,
             Plan::Nothing,
             Plan::Disaster,
             Plan::RestoreInPlace,
+            recreate,
+            recreate,
         ];
         pick(&[&[whole, whole, whole, split][..], &others].concat())
     }
@@ -45,12 +53,17 @@ impl Plan {
         match self {
             Plan::Takeover(namespaces) => namespaces,
             Plan::Disaster => NAMESPACES,
-            Plan::Nothing | Plan::RestoreInPlace => &[],
+            Plan::Nothing | Plan::RestoreInPlace | Plan::Recreate(_) => &[],
         }
     }
 
     pub fn spec(self) -> Value {
-        let backup = json!({"destination": destination(), "allowTakeover": matches!(self, Plan::Takeover(_))});
+        let mut backup = json!({"destination": destination(), "allowTakeover": matches!(self, Plan::Takeover(_))});
+        if let Plan::Recreate(_) = self {
+            backup["whenRecreated"] = json!("Restore");
+            backup["allowTakeover"] = json!(fastrand::bool());
+            backup["destination"]["encryptionKeys"] = json!({"name": "keys"});
+        }
         json!({
             "replicas": pick(&[1, 3, 3, 5]),
             "replacement": {"after": pick(&["10s", "1m"]), "maxPerHour": 10},
@@ -99,7 +112,7 @@ impl User<'_> {
             store.create(RESTORES, "TaskStoreRestore", "restore", spec)
         };
         match self.plan {
-            Plan::Nothing => Ok(()),
+            Plan::Nothing | Plan::Recreate(_) => Ok(()),
             Plan::Takeover(namespaces) => {
                 let drain = pick(&["1s", "30s", "30s", "1h"]);
                 let mut follow = json!({"destination": destination(), "clusterId": identity["clusterId"], "drain": drain});
@@ -113,9 +126,12 @@ impl User<'_> {
             }
             Plan::Disaster => {
                 trouble.await;
+                let dir = first.bucket_dir();
                 self.destroy(first).await;
+                let shipped = first.bucket().segments(&dir).await.pop();
                 self.complete(second, &restore(second, from_bucket, new_store))
-                    .await
+                    .await?;
+                require_entry(second, shipped.map_or(0, |(index, _)| index))
             }
             Plan::RestoreInPlace => {
                 trouble.await;
@@ -178,7 +194,15 @@ impl User<'_> {
         };
         until(|| is_restored() || self.has_ended(key)).await;
         if is_restored() {
-            self.record_origin(&store.object()["status"])?;
+            let is_lossless = store.object()["status"]["restored"]["lossless"] == true;
+            record_origin(store, self.plan.moved(), is_lossless)?;
+            reach(match self.plan {
+                Plan::Takeover(namespaces) if namespaces != NAMESPACES => Milestone::Split,
+                Plan::Takeover(_) if is_lossless => Milestone::LosslessTakeover,
+                Plan::Takeover(_) => Milestone::LossyTakeover,
+                Plan::RestoreInPlace => Milestone::RestoredInPlace,
+                Plan::Disaster | Plan::Nothing | Plan::Recreate(_) => Milestone::Restored,
+            });
         }
         until(|| self.has_ended(key)).await;
         let restore = self.restore(key);
@@ -203,43 +227,50 @@ impl User<'_> {
         text(restore, "/status/message").contains("does not reach the next")
             && backups.iter().any(is_target)
     }
+}
 
-    fn record_origin(&self, status: &Value) -> Result<(), Violation> {
-        let number = |pointer| status.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
-        let (parent, index) = (
-            number("/restored/parent/incarnation") as u16,
-            number("/restored/logId/index"),
-        );
-        let (entry, hash) = (
-            history().entry(parent, index),
-            text(status, "/restored/stateHash"),
-        );
-        let Some(entry) = entry.filter(|entry| format!("{:032x}", entry.hash) == hash) else {
-            let detail =
-                format!("the restored state {hash} is not that of entry {index}: {entry:x?}");
-            return Err(Invariant::Agreement.broken(detail));
-        };
-        let is_lossless = status["restored"]["lossless"] == true;
-        reach(match self.plan {
-            Plan::Takeover(namespaces) if namespaces != NAMESPACES => Milestone::Split,
-            Plan::Takeover(_) if is_lossless => Milestone::LosslessTakeover,
-            Plan::Takeover(_) => Milestone::LossyTakeover,
-            Plan::RestoreInPlace => Milestone::RestoredInPlace,
-            Plan::Disaster | Plan::Nothing => Milestone::Restored,
-        });
-        let origin = Origin {
-            parent,
-            revision: entry.revision,
-            taken_over: self.plan.moved(),
-            is_lossless,
-        };
-        history()
-            .origins
-            .insert(number("/identity/incarnation") as u16, origin);
-        Ok(())
+/// Fails unless the store was restored with this entry of its source.
+pub fn require_entry(store: &Store, index: u64) -> Result<(), Violation> {
+    let restored = store.object()["status"]["restored"]["logId"]["index"].as_u64();
+    match restored >= Some(index) {
+        true => Ok(()),
+        false => Err(Invariant::Recovery.broken(format!(
+            "entry {index} was shipped, but the restore ended at {restored:?}"
+        ))),
     }
 }
 
-fn seconds(range: std::ops::Range<u64>) -> Duration {
+pub fn record_origin(
+    store: &Store,
+    taken_over: &'static [&'static str],
+    is_lossless: bool,
+) -> Result<(), Violation> {
+    let status = &store.object()["status"];
+    let number = |pointer| status.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
+    let (parent, index) = (
+        number("/restored/parent/incarnation") as u16,
+        number("/restored/logId/index"),
+    );
+    let (entry, hash) = (
+        history().entry(parent, index),
+        text(status, "/restored/stateHash"),
+    );
+    let Some(entry) = entry.filter(|entry| format!("{:032x}", entry.hash) == hash) else {
+        let detail = format!("the restored state {hash} is not that of entry {index}: {entry:x?}");
+        return Err(Invariant::Agreement.broken(detail));
+    };
+    let origin = Origin {
+        parent,
+        revision: entry.revision,
+        taken_over,
+        is_lossless,
+    };
+    history()
+        .origins
+        .insert(number("/identity/incarnation") as u16, origin);
+    Ok(())
+}
+
+pub fn seconds(range: std::ops::Range<u64>) -> Duration {
     Duration::from_millis(fastrand::u64(range.start * 1_000..range.end * 1_000))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crds::MemberId;
 
+use super::quorum::Members;
 use super::{Invariant, Violation};
 
 #[derive(Default)]
@@ -34,12 +35,16 @@ pub struct History {
     pub origins: BTreeMap<u16, Origin>,
     /// In the order in which they began.
     pub faults: Vec<Injected>,
+    /// By site, as of the last second.
+    pub members: BTreeMap<&'static str, Members>,
 }
 
 pub struct Injected {
     pub site: &'static str,
     pub during: Range<Duration>,
     pub is_bucket_outage: bool,
+    /// It can hold up the operator, or its requests.
+    pub delays_requests: bool,
 }
 
 #[derive(Debug, Clone)]

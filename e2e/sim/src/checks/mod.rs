@@ -5,6 +5,7 @@ mod isolation;
 mod leases;
 mod ledger;
 mod ownership;
+pub mod quorum;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -41,6 +42,14 @@ pub enum Invariant {
     FailFast,
     #[display("only one store serves a namespace")]
     SingleOwner,
+    #[display("no action of the operator costs a store its quorum")]
+    Quorum,
+    #[display("a restored or recreated store has the newest data in the bucket, or is stalled")]
+    Recovery,
+    #[display(
+        "a store repairs a bucket that it could not be recovered from, and reports a successor"
+    )]
+    Vigilance,
     #[display("no process panics, exits or finds its disk damaged without a cause")]
     NoCrash,
     #[display("the store makes progress once faults stop")]

@@ -178,6 +178,7 @@ fn an_old_primary_may_serve_only_without_the_bucket() {
     let mut both = taken_over(both, FIRST, false);
     assert_eq!(broken(&both), Some(Invariant::SingleOwner));
     let until = |second, is_bucket_outage| Injected {
+        delays_requests: false,
         site: "east",
         during: Duration::ZERO..Duration::from_secs(second),
         is_bucket_outage,

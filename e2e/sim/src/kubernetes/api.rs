@@ -130,6 +130,11 @@ impl Api {
         Ok(self.commit(key, "ADDED", object))
     }
 
+    /// Brings a deleted object back with its UID and status.
+    pub fn put_back(&self, key: &Key, object: &Value) {
+        self.commit(key, "ADDED", object.clone());
+    }
+
     /// Changes an object. If the result names a UID or resource version, it must be the current one.
     pub fn update(&self, key: &Key, change: impl FnOnce(&mut Value)) -> Result<Object, Rejection> {
         let old = self.get(key).ok_or(Rejection::NotFound)?;

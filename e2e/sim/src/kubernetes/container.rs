@@ -53,6 +53,8 @@ impl Container {
         project_secrets(cluster, object, &tls_dir)?;
         let arguments = items(&object["spec"]["containers"][0]["args"]).iter();
         let arguments = std::iter::once("taskstore").chain(arguments.filter_map(Value::as_str));
+        // Relative to the run's directory. All pods share it.
+        let arguments = arguments.map(|it| it.replace("=/credentials", "=credentials"));
         let Arguments::Member(arguments) = Arguments::parse_from(arguments);
         let mut config = args::config(arguments).expect("the arguments are valid");
         (config.data_dir, config.tls_dir) = (pod.volume.root.clone(), tls_dir);

@@ -73,7 +73,7 @@ pub struct Node {
     pub down_since: Cell<Option<Duration>>,
 }
 
-type LocalVolume = (Rc<Node>, Arc<Volume>);
+pub type LocalVolume = (Rc<Node>, Arc<Volume>);
 
 pub struct Site {
     pub server: Server,
@@ -91,6 +91,7 @@ pub struct Kubernetes {
     pub volumes: RefCell<BTreeMap<String, LocalVolume>>,
     /// The pods that kubelets run, by UID.
     pub pods: RefCell<BTreeMap<String, Pod>>,
+    pub are_controllers_paused: Cell<bool>,
     service_ips: RefCell<BTreeMap<String, IpAddr>>,
     addresses: Cell<u32>,
 }
@@ -125,6 +126,7 @@ impl Kubernetes {
             hardware,
             volumes: RefCell::default(),
             pods: RefCell::default(),
+            are_controllers_paused: Cell::default(),
             service_ips: RefCell::default(),
             addresses: Cell::default(),
         });
@@ -149,7 +151,9 @@ impl Kubernetes {
         let mut seen = 0;
         loop {
             self.sync_pods();
-            if std::mem::replace(&mut seen, self.api().version()) != seen {
+            if !self.are_controllers_paused.get()
+                && std::mem::replace(&mut seen, self.api().version()) != seen
+            {
                 self.run_controllers();
             }
             tokio::time::sleep(SYNC_INTERVAL).await;

@@ -12,10 +12,13 @@ use http::{Method, Request, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use serde_json::{Value, json};
-use sim_os::{Process, sleep};
+use sim_os::{Process, now, sleep};
 
+use super::api::resource::PODS;
 use super::api::{Api, Key, Rejection, text};
+use crate::checks::quorum;
 use crate::lock;
+use crate::run::{fail, history};
 use crate::timeline::say;
 
 type Body = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
@@ -121,7 +124,14 @@ impl Server {
                 status.into_iter().for_each(|it| object["status"] = it);
             }),
             Method::PATCH => api.patch(&key, &body),
-            Method::DELETE => api.delete(&key, &body["preconditions"]),
+            Method::DELETE => {
+                let deleted = api.delete(&key, &body["preconditions"]);
+                if deleted.is_ok() && key.resource == PODS {
+                    let checked = quorum::check_stop(&history(), self.site, &key.name, now());
+                    checked.unwrap_or_else(|violation| fail(violation));
+                }
+                deleted
+            }
             _ => unreachable!("the operator sends no {method} request"),
         };
         let is_last = lock(&self.health).crash_after_writes.take_if(|left| {
