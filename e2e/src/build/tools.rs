@@ -60,7 +60,7 @@ pub async fn semver_checks() -> Result<PathBuf> {
             let mut install =
                 cargo(&["install", "--locked", "--debug", name, "--version", version]);
             install.args(["--config=profile.dev.debug=false", "--root"]);
-            let title = format!("Build {name} {version} (once, about 5 minutes)");
+            let title = format!("Build {name} {version} (once, about 10 minutes)");
             step(&title, output(install.arg(&fresh))).await.map(drop)
         },
     )

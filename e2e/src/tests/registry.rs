@@ -18,6 +18,7 @@ pub fn all() -> Vec<TestCase> {
     tests! {
         // The longest tests mostly wait, so they start first and the others run alongside them.
         Product LocalCluster "same-manifest-recovers" => backup::gitops::same_manifest_recovers;
+        Product LocalCluster "restored-without-data" => backup::gitops::restored_without_data;
         Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;

@@ -7,11 +7,13 @@ use crate::cluster::bucket;
 use crate::cluster::local::Frozen;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
+use crate::tests::recovery::velero::{KINDS, restored};
 use crate::tests::support::load::{Ledger, Load};
 use anyhow::{Context, Result, ensure};
 use crds::conditions::message;
 use crds::names::label;
 use crds::{ConditionType, Reason, TaskStoreCluster};
+use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::fs;
@@ -131,9 +133,13 @@ pub async fn same_manifest_recovers(test: TestContext) -> Result<()> {
     store.ready(3, READY_TIMEOUT).await?;
     let mut ledgers = Vec::new();
     for round in ["first", "second"] {
-        let (ledger, lost) = fill(&store, round).await?;
-        ledgers.push(ledger);
+        let lost = await_shipped(&store, &store.client().await?)
+            .await?
+            .cluster_id;
+        let load = Load::start(&store, round).await?;
+        load.await_creates(200).await?;
         git.lose_namespace().await?;
+        ledgers.push(load.stop().await);
         store = git.sync_during_outage().await?;
         let start = Instant::now();
         await_reason(&store, ConditionType::Ready, Reason::Serving).await?;
@@ -149,9 +155,8 @@ pub async fn same_manifest_recovers(test: TestContext) -> Result<()> {
                 .is_some_and(|it| it.parent.cluster_id == lost)
         );
         for ledger in &ledgers {
-            ledger
-                .check(&store.client().await?.with_deadline(READY_TIMEOUT))
-                .await?;
+            let client = store.client().await?.with_deadline(READY_TIMEOUT);
+            ledger.check_until(&client, Timestamp::now()).await?;
         }
         let has_no_conflict = |cluster: &TaskStoreCluster| {
             let backup = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
@@ -172,6 +177,43 @@ pub async fn same_manifest_recovers(test: TestContext) -> Result<()> {
         Reason::PredecessorFound,
     )
     .await
+}
+
+/// Velero's default without volume snapshots: every object returns, pods and Secrets too, but the volumes are blank.
+pub async fn restored_without_data(test: TestContext) -> Result<()> {
+    let git = Git::new(&test, 3).await?;
+    let store = git.sync().await?;
+    store.ready(3, READY_TIMEOUT).await?;
+    let (ledger, lost) = fill(&store, "load").await?;
+    let selector = format!("--selector={}={STORE}", label::CLUSTER);
+    let saved: Value =
+        serde_json::from_str(&test.kubectl(&["get", KINDS, &selector, "-o=json"]).await?)?;
+    git.lose_namespace().await?;
+    let mut objects = Vec::from_iter(
+        saved["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(restored),
+    );
+    for spec in objects
+        .iter_mut()
+        .filter_map(|it| it.get_mut("spec")?.as_object_mut())
+    {
+        spec.remove("volumeName");
+    }
+    test.apply(&json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())
+        .await?;
+    let store = git.sync().await?;
+    let status = store
+        .ready(3, RECOVERY_TIMEOUT)
+        .await?
+        .status
+        .unwrap_or_default();
+    ensure!(status.identity.is_some_and(|it| it.cluster_id != lost));
+    ledger
+        .check(&store.client().await?.with_deadline(READY_TIMEOUT))
+        .await
 }
 
 /// The first site is a member that keeps running where the operator cannot see it.

@@ -14,7 +14,7 @@ use kube::api::{Api, ListParams};
 use serde_json::{Value, json};
 
 /// In the order in which they are restored.
-const KINDS: &str = "pvc,serviceaccount,secret,service,configmap,pod,pdb";
+pub const KINDS: &str = "pvc,serviceaccount,secret,service,configmap,pod,pdb";
 
 pub async fn with_pods(test: TestContext) -> Result<()> {
     let (store, load) = loaded(&test, 3).await?;
@@ -67,7 +67,7 @@ pub async fn with_pods(test: TestContext) -> Result<()> {
 }
 
 /// Drops what Velero does not restore.
-fn restored(saved: &Value) -> Value {
+pub fn restored(saved: &Value) -> Value {
     let (mut object, meta) = (saved.clone(), &saved["metadata"]);
     object["metadata"] = json!({
         "name": meta["name"], "labels": meta["labels"], "annotations": meta["annotations"],
