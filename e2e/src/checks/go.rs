@@ -69,7 +69,10 @@ pub async fn docs(root: &Path, built: &Path) -> Result<()> {
     let commands = commands.replace(&format!("../taskstore/{MODULE}"), &module);
     let dir = tempfile::tempdir()?;
     let test = root.join(MODULE).join("testdata/manual_test.go");
-    fs::copy(test, dir.path().join("manual_test.go"))?;
+    // The manual of an earlier release may not use it.
+    if test.exists() {
+        fs::copy(test, dir.path().join("manual_test.go"))?;
+    }
     let mut bash = examples::bash(&commands, dir.path(), &[built.to_owned()])?;
     examples::run(&page, bash.env("CGO_ENABLED", "0")).await?;
     check_format(dir.path()).await

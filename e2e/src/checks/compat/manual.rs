@@ -10,7 +10,7 @@ use std::fs;
 use std::path::Path;
 
 /// Messages that a manual searches for, and that have been reworded since. The promise does not cover their text.
-const REWORDED: [&str; 7] = [
+const REWORDED: [&str; 8] = [
     "because the queue is paused",
     "as many tasks as its rules allow",
     "because its group runs as many",
@@ -18,6 +18,7 @@ const REWORDED: [&str; 7] = [
     "next attempt",
     "because its children are not finished",
     "children *101 not finished",
+    "abandoned 0",
 ];
 
 pub async fn check() -> Result<()> {
