@@ -386,7 +386,6 @@ fn members(store: &Store, before: &Members) -> Members {
         };
         let member = Member {
             pod: name.into(),
-            is_voter: status["role"] == "Voter",
             is_ready: container.is_some_and(|it| it.is_ready() && !it.is_terminating()),
             down_since: container.is_none().then(since),
         };

@@ -14,7 +14,6 @@ pub type Members = BTreeMap<u64, Member>;
 
 pub struct Member {
     pub pod: String,
-    pub is_voter: bool,
     pub is_ready: bool,
     pub down_since: Option<Duration>,
 }
@@ -41,15 +40,15 @@ pub fn check_voters(
 pub fn check_stop(
     history: &History,
     site: &str,
+    voters: &[u64],
     pod: &str,
     now: Duration,
 ) -> Result<(), Violation> {
-    let members = history.members.get(site).into_iter().flatten();
-    let voters = Vec::from_iter(members.filter(|(_, it)| it.is_voter));
+    let mut members = history.members.get(site).into_iter().flatten();
     let up = voters
         .iter()
-        .filter(|(id, _)| may_be_up(history, site, **id, now));
-    let is_serving = voters.iter().any(|(_, it)| it.pod == pod && it.is_ready);
+        .filter(|id| may_be_up(history, site, **id, now));
+    let is_serving = members.any(|(id, it)| voters.contains(id) && it.pod == pod && it.is_ready);
     match is_serving && voters.len() >= 3 && up.count() == voters.len() / 2 + 1 {
         true => Err(Invariant::Quorum.broken(format!("the quorum needed the deleted pod {pod}"))),
         false => Ok(()),

@@ -14,8 +14,8 @@ use http_body_util::StreamBody;
 use serde_json::{Value, json};
 use sim_os::{Process, now, sleep};
 
-use super::api::resource::PODS;
-use super::api::{Api, Key, Rejection, text};
+use super::api::resource::{CLUSTERS, PODS};
+use super::api::{Api, Key, Rejection, items, text};
 use crate::checks::quorum;
 use crate::lock;
 use crate::run::{fail, history};
@@ -127,7 +127,13 @@ impl Server {
             Method::DELETE => {
                 let deleted = api.delete(&key, &body["preconditions"]);
                 if deleted.is_ok() && key.resource == PODS {
-                    let checked = quorum::check_stop(&history(), self.site, &key.name, now());
+                    // The history samples once a second, and a restart may follow a change of voters sooner.
+                    let store = api.get(&Key::new(CLUSTERS, self.site, self.site));
+                    let members = store.iter().flat_map(|it| items(&it["status"]["members"]));
+                    let voters = members.filter(|it| it["role"] == "Voter");
+                    let voters = Vec::from_iter(voters.filter_map(|it| it["id"].as_u64()));
+                    let checked =
+                        quorum::check_stop(&history(), self.site, &voters, &key.name, now());
                     checked.unwrap_or_else(|violation| fail(violation));
                 }
                 deleted
