@@ -16,6 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
+use crate::autoscaling::Autoscaling;
 use crate::backup_policy::BackupPolicy;
 use crate::capacity::{QUOTA_PATTERNS_MAX, Quota};
 use crate::destination::SecretName;
@@ -168,9 +169,16 @@ pub struct TaskStoreClusterSpec {
     pub service: ClientService,
 
     /// Compute resources of each member. Defaults to requests of 100m CPU and 512Mi memory, with no limits. Mutable:
-    /// triggers a rolling update, which waits while the data would not fit a lowered memory limit.
+    /// triggers a rolling update, which waits while the data would not fit a lowered memory limit. A higher memory
+    /// limit is applied in place where Kubernetes allows it.
     #[serde(default)]
     pub resources: Resources,
+
+    /// Automatic scaling of memory and volumes, from `resources.limits.memory` and `storage.size` upwards. The operator
+    /// never changes the spec: `status.autoscaling` has the sizes in effect. Disabled if unset. Removing it keeps the
+    /// memory that the data needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<Autoscaling>,
 
     /// Pod placement. By default members are spread across zones, then nodes, on a best-effort basis. Mutable: triggers
     /// a rolling update.
@@ -268,6 +276,7 @@ impl Default for TaskStoreClusterSpec {
             quotas: Vec::new(),
             service: ClientService::default(),
             resources: Resources::default(),
+            autoscaling: None,
             scheduling: Scheduling::default(),
             pod_metadata: TemplateMetadata::default(),
             env: Vec::new(),
@@ -291,9 +300,9 @@ impl Default for TaskStoreClusterSpec {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each volume, at least twice `logBudget` plus 512Mi. Defaults to 10Gi. Mutable, but can only grow once
-    /// the store is initialized. Volumes are expanded online if the storage class allows it. Otherwise a condition
-    /// explains what to do.
+    /// Size of each volume, at least twice `logBudget` plus 512Mi. Defaults to 10Gi. Mutable: volumes are expanded
+    /// online if the storage class allows it, and otherwise a condition explains what to do. It can be lowered only to
+    /// a size that no volume exceeds.
     #[serde(default = "default_size")]
     pub size: Quantity,
 

@@ -59,6 +59,9 @@ string_enum! {
         QuotasReady,
         /// No store namespace is at its memory or storage limit. Present only from feature level 7.
         CapacityAvailable,
+        /// The store needs more memory or storage than autoscaling can give it. Present only with `spec.autoscaling`, or
+        /// while the memory is above the spec's.
+        ScalingLimited,
         /// Backups can be taken, and log shipping works if enabled. Present only with `spec.backup`.
         BackupReady,
         /// A recent restore test passed.
@@ -129,6 +132,8 @@ string_enum! {
         Recovering,
         /// The first volume is being restored from a backup.
         Restoring,
+        /// The members' memory is being resized in place.
+        Resizing,
         /// An object that is missing or has drifted is being recreated.
         Healing,
 
@@ -322,6 +327,16 @@ string_enum! {
         /// A store namespace is at its quota or at its share of a budget, and rejects creates.
         NamespaceFull,
 
+        // ScalingLimited.
+        /// The store needs no more memory or storage.
+        WithinRange,
+        /// Memory or volumes are growing.
+        Growing,
+        /// The store should grow, but has reached the maximum in `spec.autoscaling`, or the largest budget.
+        AtMaximum,
+        /// A larger pod or volume cannot be had. All members keep serving, and the operator tries again.
+        GrowthFailed,
+
         // TakeoverReady. A standby also uses reasons of Degraded and BackupReady.
         /// The primary allows a standby to take over.
         TakeoverAllowed,
@@ -384,8 +399,8 @@ impl ConditionType {
         match self {
             Ready | Quorate | MembershipStable | TLSReady | AccessReady | QuotasReady
             | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => true,
-            Progressing | Degraded | Paused | Unprotected | BackupConflict | FeatureLevelHeld
-            | Reconciling | Stalled => false,
+            Progressing | Degraded | Paused | ScalingLimited | Unprotected | BackupConflict
+            | FeatureLevelHeld | Reconciling | Stalled => false,
         }
     }
 }

@@ -14,6 +14,7 @@
 //! This crate is pure: no async code, clock, randomness or Kubernetes client.
 
 pub mod access;
+pub mod autoscaling;
 pub mod backup;
 pub mod backup_policy;
 pub mod capacity;

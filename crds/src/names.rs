@@ -73,6 +73,10 @@ pub mod label {
 pub mod annotation {
     /// On a pod: hash of the spec fields that shape it. A different hash triggers a rolling update.
     pub const TEMPLATE_HASH: &str = "taskstore.dev/template-hash";
+    /// On a pod with a memory limit: the memory request and limit that its hash was computed with, as `REQUEST,LIMIT`.
+    pub const MEMORY: &str = "taskstore.dev/memory";
+    /// On a PVC: the memory limit that autoscaling has given its member. It outlasts the cluster's status.
+    pub const MEMORY_LIMIT: &str = "taskstore.dev/memory-limit";
     /// On a restore test's pod: a digest of the destination, and the directory that it reads.
     pub const DRILL_OF: &str = "taskstore.dev/drill-of";
     /// On a restore test's pod: how far the log had been shipped when the pod was created.

@@ -17,6 +17,8 @@ pub struct Operation {
     pub job: Job,
     /// Whether a replacement moves its member to another storage class or to other nodes.
     pub is_migration: bool,
+    /// Whether that migration is to a larger member.
+    pub is_growth: bool,
     pub started_at: Time,
     /// When the operation becomes overdue.
     pub deadline: Option<Time>,
@@ -45,6 +47,9 @@ pub(crate) struct StoredOperation {
     /// In a Replace, true if the member is being migrated to another storage class or to other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     migration: bool,
+    /// In a migration, true if autoscaling replaces the member with a larger one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    growth: bool,
     /// In a RestoreInPlace, the UID of the TaskStoreRestore that requested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
@@ -66,6 +71,7 @@ impl From<Operation> for StoredOperation {
             members: fields.members,
             replaces: fields.replaces,
             migration: operation.is_migration,
+            growth: operation.is_growth,
             restore_uid: fields.restore_uid,
             started_at: operation.started_at,
             deadline: operation.deadline,
@@ -91,6 +97,7 @@ pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operatio
             id: stored.id,
             job,
             is_migration: stored.migration,
+            is_growth: stored.growth,
             started_at: stored.started_at,
             deadline: stored.deadline,
         })

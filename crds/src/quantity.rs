@@ -88,6 +88,16 @@ pub fn units(quantity: &Quantity) -> Option<u64> {
     u64::try_from(nano / NANO + i128::from(nano % NANO != 0)).ok()
 }
 
+/// Returns a number of bytes in the largest binary unit that divides it.
+pub fn of_bytes(bytes: u64) -> Quantity {
+    let units = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
+    let unit = units
+        .into_iter()
+        .find(|(_, unit)| bytes.is_multiple_of(*unit));
+    let (suffix, unit) = unit.unwrap_or(("", 1));
+    Quantity(format!("{}{suffix}", bytes / unit))
+}
+
 /// Returns `None` if either quantity is invalid.
 pub fn compare(a: &Quantity, b: &Quantity) -> Option<std::cmp::Ordering> {
     Some(nano(&a.0)?.cmp(&nano(&b.0)?))

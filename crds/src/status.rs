@@ -5,10 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::autoscaling::AutoscalingStatus;
 use crate::capacity::CapacityStatus;
 use crate::destination::Lineage;
 use crate::names::MemberId;
@@ -53,6 +55,12 @@ pub struct TaskStoreClusterStatus {
     /// budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<CapacityStatus>,
+    /// The sizes that autoscaling has chosen. Not set while those of the spec are in effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<AutoscalingStatus>,
+    /// The largest size that a member's volume has reached. `spec.storage.size` can be lowered to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_size: Option<Quantity>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "operation::read")]

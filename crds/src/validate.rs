@@ -8,6 +8,7 @@
 //! always exist, and test optional fields with `has()`. CEL cannot see the pod template or fractional quantities, so
 //! only Rust checks those (`template`, `resources`). It also checks `quotas`, whose nested lists are costly in CEL.
 
+mod autoscaling;
 mod backup;
 #[doc(hidden)]
 pub mod cases;
@@ -186,13 +187,15 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Object,
         field: "spec.storage.size",
         cel: once_initialized!(
-            "!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0"
+            "!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status.volumeSize) && isQuantity(string(oldSelf.status.volumeSize)) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)"
         ),
-        message: "storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster",
+        message: "storage.size cannot be decreased below the largest volume (status.volumeSize): to shrink the volumes, restore a backup into a new cluster",
         is_valid: |new, old| {
             old.filter(|old| is_initialized(old)).is_none_or(|old| {
-                quantity::compare(&new.spec.storage.size, &old.spec.storage.size)
-                    != Some(Ordering::Less)
+                let largest = old.status.as_ref().and_then(|it| it.volume_size.as_ref());
+                let mut floors = largest.into_iter().chain([&old.spec.storage.size]);
+                floors
+                    .any(|it| quantity::compare(&new.spec.storage.size, it) != Some(Ordering::Less))
             })
         },
     },
@@ -291,6 +294,12 @@ pub const RULES: &[Rule] = &[
         message: "resources.requests: ephemeral-storage must not exceed resources.limits",
         is_valid: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
     },
+    autoscaling::MEMORY_MIN,
+    autoscaling::MEMORY_MAX,
+    autoscaling::MEMORY_OVERRIDE,
+    autoscaling::STORAGE_MIN,
+    autoscaling::STORAGE_MAX,
+    autoscaling::SCALE_DOWN_AFTER,
     backup::url_rule!("backup", backup::of, scope: Scope::Spec),
     Rule {
         scope: Scope::Spec,

@@ -103,6 +103,10 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, create, patch, delete]
+# Memory grows in place.
+- apiGroups: [""]
+  resources: [pods/resize]
+  verbs: [patch]
 # Services and the members' ServiceAccount. Garbage collection deletes them, but adopting one requires the delete verb
 # where the API server enforces permissions on ownerReferences.
 - apiGroups: [""]

@@ -35,6 +35,14 @@ spec:
             summary: {{ include "taskstore.store" "is degraded: {{ $labels.reason }}." }}
             description: The cluster has less redundancy than requested, or needs manual intervention. See its Degraded condition.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreDegraded") }}
+        - alert: TaskStoreScalingLimited
+          expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="ScalingLimited"}) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "is filling up and cannot grow: {{ $labels.reason }}." }}
+            description: The ScalingLimited condition of the TaskStoreCluster gives the cause.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreScalingLimited") }}
         - alert: TaskStoreBackupNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupReady"}) > 0
           for: 15m

@@ -1,6 +1,8 @@
 //! Test cases that the CEL and Rust rules must agree on. This crate's tests run them against the Rust rules, and an e2e
 //! test runs them against a real API server.
 
+mod autoscaling;
+
 use serde_json::{Value, json};
 
 /// An object to send, and the expected verdict.
@@ -57,6 +59,7 @@ pub fn cases() -> Vec<Case> {
     cases.extend(backups());
     cases.extend(amounts());
     cases.extend(quotas());
+    cases.extend(autoscaling::cases());
     cases
 }
 

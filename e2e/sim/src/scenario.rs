@@ -48,7 +48,7 @@ pub async fn run() -> Result<(), Violation> {
     let Scenario { faults, plan, .. } = &*scenario;
     let first = &faults.stores[0];
     spawn_local(scenario.clone().watch_members());
-    let spec = plan.spec();
+    let spec = plan.spec(faults.kubernetes.hardware);
     recreation::generate_key();
     first.create(CLUSTERS, "TaskStoreCluster", first.name, spec.clone());
     for store in &faults.stores {
@@ -173,6 +173,9 @@ impl Scenario {
                     .insert(store.name, members(store, &before));
                 match text(&object, "/status/operation/kind") {
                     "ScaleOut" | "ScaleIn" => reach(Milestone::Scaled),
+                    "Replace" if object["status"]["operation"]["growth"] == true => {
+                        reach(Milestone::GrownByReplacement)
+                    }
                     "Replace" => reach(Milestone::Replaced),
                     _ => {}
                 }

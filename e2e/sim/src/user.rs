@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::checks::history::Origin;
 use crate::checks::{Invariant, Violation};
 use crate::faults::Faults;
+use crate::kubernetes::Hardware;
 use crate::kubernetes::api::resource::{BACKUPS, CLUSTERS, PVCS, RESTORES};
 use crate::kubernetes::api::{Key, Object, text};
 use crate::pick;
@@ -57,18 +58,26 @@ impl Plan {
         }
     }
 
-    pub fn spec(self) -> Value {
+    pub fn spec(self, hardware: Hardware) -> Value {
         let mut backup = json!({"destination": destination(), "allowTakeover": matches!(self, Plan::Takeover(_))});
         if let Plan::Recreate(_) = self {
             backup["whenRecreated"] = json!("Restore");
             backup["allowTakeover"] = json!(fastrand::bool());
             backup["destination"]["encryptionKeys"] = json!({"name": "keys"});
         }
-        json!({
+        let mut spec = json!({
             "replicas": pick(&[1, 3, 3, 5]),
             "replacement": {"after": pick(&["10s", "1m"]), "maxPerHour": 10},
             "backup": backup,
-        })
+        });
+        if hardware.growth.is_some() {
+            // The first budget is 25 KiB. Volumes grow when a fault fills them.
+            spec["resources"] =
+                json!({"requests": {"memory": "16Mi"}, "limits": {"memory": "16Mi"}});
+            spec["autoscaling"] =
+                json!({"maxMemory": "128Mi", "maxStorage": "40Gi", "scaleDownAfter": "1m"});
+        }
+        spec
     }
 }
 
@@ -103,7 +112,8 @@ impl User<'_> {
         let lineage =
             json!({"clusterId": identity["clusterId"], "incarnation": identity["incarnation"]});
         let from_bucket = json!({"bucket": {"destination": destination(), "lineage": lineage}});
-        let new_store = json!({"name": second.name, "spec": self.plan.spec()});
+        let new_store =
+            json!({"name": second.name, "spec": self.plan.spec(self.faults.kubernetes.hardware)});
         let restore = |store: &Store, source, cluster| {
             let mut spec = json!({"source": source, "cluster": cluster});
             if self.plan == Plan::RestoreInPlace {

@@ -6,6 +6,7 @@
 //!                     one direct pass ═══════════════════════════════════════════ must equal
 //! ```
 
+pub mod growth;
 mod index;
 mod report;
 mod work;
@@ -47,6 +48,9 @@ pub struct Settings {
     /// Use the installed operator and build nothing
     #[arg(long)]
     installed: bool,
+    /// Instead, build up a backlog and show the store growing
+    #[arg(long, conflicts_with = "tasks")]
+    autoscaling: bool,
 }
 
 pub async fn main(settings: &Settings) -> Result<ExitCode> {
@@ -64,6 +68,9 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     }
     step("Clean up the previous demo", remove(&cluster)).await?;
     cluster.kubectl(&["create", "namespace", NAMESPACE]).await?;
+    if settings.autoscaling {
+        return show_growth(&cluster).await.map(|()| ExitCode::SUCCESS);
+    }
     let report = run_demo(&cluster, NAMESPACE, settings.tasks).await?;
     print!("{}", report.table());
     print_next_steps(&cluster);
@@ -80,13 +87,34 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     })
 }
 
+async fn show_growth(cluster: &Cluster) -> Result<()> {
+    let store = Store::open(cluster, NAMESPACE, NAME).await?;
+    step(
+        "Apply the example and wait for Ready",
+        apply(&store, "autoscaling"),
+    )
+    .await?;
+    let tasks = growth::produce(&store, 1, &[growth::MEMORY]).await?;
+    let restarts: i32 = store.pods().await?.iter().map(store::restarts).sum();
+    print_next_steps(cluster);
+    println!(
+        "tasks={tasks} rejected=0 restarts={restarts}: {}",
+        growth::scaling(&store.get().await?)
+    );
+    Ok(())
+}
+
 /// Runs the demo in an existing, empty namespace.
 pub async fn run_demo(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> Result<Report> {
     let mut stanzas = step("Read the Debian package index", index::stanzas()).await?;
     stanzas.truncate(tasks.unwrap_or(usize::MAX));
     let store = Store::open(cluster, namespace, NAME).await?;
     let applied = Instant::now();
-    step("Apply the example and wait for Ready", apply(&store)).await?;
+    step(
+        "Apply the example and wait for Ready",
+        apply(&store, "cluster"),
+    )
+    .await?;
     let ready_seconds = applied.elapsed().as_secs_f64();
 
     let expected = expected_totals(&stanzas);
@@ -129,9 +157,9 @@ async fn remove(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&namespace).await.map(drop)
 }
 
-async fn apply(store: &Store) -> Result<()> {
+async fn apply(store: &Store, example: &str) -> Result<()> {
     let cluster = &store.cluster;
-    let example = workspace().join("crds/examples/cluster.yaml");
+    let example = workspace().join(format!("crds/examples/{example}.yaml"));
     let example = example.to_string_lossy();
     let apply = ["--namespace", &store.namespace, "apply", "-f", &example];
     cluster.kubectl(&apply).await?;

@@ -56,6 +56,23 @@ tests:
           - {labels: '{alertname="TaskStorePaused", taskstore_dev_cluster="held"}', value: 1}
           - {labels: '{alertname="TaskStoreBackupNeverVerified", taskstore_dev_cluster="bare"}', value: 1}
 
+  - name: a nearly full store alerts only if it is not growing
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x30}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="grows",queue_namespace="a",resource="memory"}', values: 95x30}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="grows",queue_namespace="a",resource="memory"}', values: 100x30}
+      - {series: 'taskstore_operator_cluster_growing{namespace="shop",taskstore_dev_cluster="grows"}', values: 1x30}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="capped",queue_namespace="a",resource="memory"}', values: 95x30}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="capped",queue_namespace="a",resource="memory"}', values: 100x30}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="capped",condition="ScalingLimited",status="True",reason="AtMaximum"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="capped"}', value: 1}
+          - {labels: '{alertname="TaskStoreScalingLimited", taskstore_dev_cluster="capped"}', value: 1}
+
   - name: a standby alerts when it lags or cannot take over, but not when its primary is idle
     interval: 1m
     input_series:

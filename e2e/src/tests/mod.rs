@@ -41,6 +41,8 @@ pub enum Needs {
     AnyNodes,
     /// The local cluster, exclusively: the test kills nodes or removes the operator.
     LocalNodes,
+    /// The local cluster, exclusively, and more time than a sample has.
+    Endurance,
     /// The local cluster, exclusively, after all earlier tests are cleaned up.
     QuietCluster,
     /// The test may destroy the local cluster. It runs last, and only if this run created the cluster or the test was
@@ -154,7 +156,10 @@ impl Needs {
     fn met_by(self, kind: Kind, asked: Selected) -> bool {
         match (self, kind) {
             (Self::AnyCluster | Self::AnyNodes, _)
-            | (Self::LocalCluster | Self::LocalNodes | Self::QuietCluster, Kind::Local(_)) => true,
+            | (
+                Self::LocalCluster | Self::LocalNodes | Self::Endurance | Self::QuietCluster,
+                Kind::Local(_),
+            ) => true,
             (_, Kind::External) => false,
             (Self::WholeMachine, Kind::Local(found)) => {
                 found == Startup::Created || asked == Selected::ByName

@@ -65,6 +65,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
         Product LocalCluster "volume-expansion" => lifecycle::volume_expansion::online;
+        Product LocalCluster "resized-and-reverted" => backup::autoscaling::manual_changes;
         Product LocalCluster "migration" => lifecycle::migration::of_three;
         Product LocalCluster "migration-of-one" => lifecycle::migration::of_one;
         Product LocalCluster "rolling-image-update" => lifecycle::rollout::image_of_three;
@@ -107,6 +108,8 @@ pub fn all() -> Vec<TestCase> {
         Product LocalNodes "token-key-rotation" => security::token_keys::rotation;
         Product LocalNodes "installed-from-a-release" => release::installed;
         Product LocalNodes "operator-upgraded-and-removed" => operator::resilience::upgraded_and_removed;
+
+        Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;
         Product QuietCluster "operator-frozen" => operator::frozen::operator;

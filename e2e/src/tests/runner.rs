@@ -153,6 +153,7 @@ fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<TestCase>> {
     }
     entries.retain(|entry| usable(*entry, cluster, asked));
     if let Some(seed) = &selection.sample {
+        entries.retain(|entry| entry.needs != Needs::Endurance);
         let candidates: Vec<_> = entries.iter().map(TestCase::candidate).collect();
         let names = sample::choose(&candidates, &sample::history()?, seed);
         entries.retain(|entry| names.contains(&entry.name));
@@ -229,7 +230,13 @@ impl Run<'_> {
             measurements: self.measurements.clone(),
             idle_time: Duration::from_mins(self.selection.minutes),
         };
-        let limit = TEST_TIMEOUT + test.idle_time;
+        let limit = TEST_TIMEOUT
+            * if entry.needs == Needs::Endurance {
+                2
+            } else {
+                1
+            }
+            + test.idle_time;
         let outcome = match tokio::time::timeout(limit, (entry.run)(test)).await {
             Ok(outcome) => outcome,
             Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),

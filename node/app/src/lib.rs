@@ -17,6 +17,7 @@ pub mod inspect;
 pub mod ports;
 pub mod restore;
 pub mod rewrite;
+mod source_usage;
 pub mod standby;
 
 use std::collections::BTreeMap;

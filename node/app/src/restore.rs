@@ -20,7 +20,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::{disk, inspect, standby};
+use super::{disk, inspect, source_usage, standby};
 use backup::error::Error;
 use backup::layout::lineage;
 use backup::log::replay::RecoveryTarget;
@@ -67,22 +67,24 @@ async fn restore_and_inspect(
         member.health.enter(Phase::Blank);
         let log = Geometry::for_budget(member.config.log_budget_bytes);
         let successor = disk::successor(&member.config, log);
-        let filled = match request.follows {
-            true => {
-                let report = |status| member.restore.set_status(status);
-                standby::fill(
-                    volume,
-                    successor,
-                    request,
-                    member.config.log_budget_bytes,
-                    member.restore.watch_promotion(),
-                    report,
-                )
-                .await
+        let fill = async {
+            match request.follows {
+                true => {
+                    let report = |status| member.restore.set_status(status);
+                    standby::fill(
+                        volume,
+                        successor,
+                        request,
+                        member.config.log_budget_bytes,
+                        member.restore.watch_promotion(),
+                        report,
+                    )
+                    .await
+                }
+                false => fill_with_progress(member, volume, successor, request).await,
             }
-            false => fill_with_progress(member, volume, successor, request).await,
         };
-        let Err(error) = filled else {
+        let Err(error) = source_usage::report_during(member, request, fill).await else {
             break;
         };
         let is_permanent = error.is_final();

@@ -69,6 +69,10 @@ impl Archive {
         self.dir().join("heartbeat")
     }
 
+    pub fn usage(&self) -> Path {
+        self.dir().join("usage.json")
+    }
+
     /// Returns the segment that begins with this entry.
     pub fn segment(&self, first_index: u64) -> Path {
         self.log().join(format!("{first_index:020}.segment"))

@@ -42,6 +42,7 @@ pub mod retention;
 pub mod standby;
 mod tip;
 mod tombstone;
+pub mod usage;
 pub mod verify;
 pub mod write;
 

@@ -17,3 +17,12 @@ pub fn unix_ms() -> u64 {
     let since_epoch = wall_time().duration_since(std::time::UNIX_EPOCH);
     since_epoch.unwrap_or_default().as_millis() as u64
 }
+
+/// The memory limit of a simulated container, which has no cgroup.
+#[inline]
+pub fn simulated_memory_limit() -> Option<u64> {
+    #[cfg(feature = "simulation")]
+    return provided::<sim_os::MemoryLimit>().map(|limit| limit.get());
+    #[cfg(not(feature = "simulation"))]
+    None
+}

@@ -1,12 +1,14 @@
 //! The limits that a member's crates share, as constants. An error caused by a limit names it. Units are in the names:
 //! `_BYTES`, `_CHARS`, `_MS`.
 
+mod budgets;
 mod buffers;
 pub mod legacy;
 mod memory;
 
+pub use self::budgets::{memory_budget_bytes, storage_budget_bytes};
 pub use self::buffers::BufferPlan;
-pub use self::memory::MemoryPlan;
+pub use self::memory::{MEMORY_LIMIT_BYTES_MAX, MemoryPlan};
 /// Limits of single fields, generated from the `.proto` files.
 pub use taskstore_proto::v1::bounds::*;
 

@@ -4,7 +4,7 @@ const MIB: u64 = 1 << 20;
 /// Assumed for a member without a memory limit.
 const LIMIT_BYTES_DEFAULT: u64 = 4 << 30;
 /// A higher limit adds no capacity: the index of task ids and the restart time are sized for this one.
-const LIMIT_BYTES_MAX: u64 = 16 << 30;
+pub const MEMORY_LIMIT_BYTES_MAX: u64 = 16 << 30;
 /// Code, thread stacks, the allocator's own use, and peer connections.
 const RUNTIME_BYTES: u64 = 64 * MIB;
 
@@ -18,7 +18,9 @@ pub struct MemoryPlan {
 
 impl MemoryPlan {
     pub fn for_limit(limit_bytes: Option<u64>) -> MemoryPlan {
-        let limit = limit_bytes.map_or(LIMIT_BYTES_DEFAULT, |bytes| bytes.min(LIMIT_BYTES_MAX));
+        let limit = limit_bytes.map_or(LIMIT_BYTES_DEFAULT, |bytes| {
+            bytes.min(MEMORY_LIMIT_BYTES_MAX)
+        });
         let buffer_bytes = (limit / 8).clamp(128 * MIB, 512 * MIB).min(limit / 4);
         let rest = (limit - buffer_bytes).saturating_sub(RUNTIME_BYTES);
         // The rows must fit twice: a follower loads the leader's snapshot beside its own state, and rows that change

@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::log_id;
 use super::running::Running;
+use super::usage;
 use backup::bucket::credentials::{Credentials, referred};
 use backup::bucket::destination::Destination;
 use backup::error::Error;
@@ -141,6 +142,7 @@ async fn back_up(
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
     let snapshot = snapshot.map_err(io::Error::other)?;
+    usage::record(&running, &target, None).await;
     let manifest = write(&archive, &snapshot, &spec, &reporter).await?;
     running.service.record_backup(manifest.created_at_ms);
     tracing::info!(

@@ -1,6 +1,6 @@
 //! A member's phase, and whether it is ready.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
@@ -16,6 +16,7 @@ pub struct Health {
     has_caught_up: AtomicBool,
     fenced: watch::Sender<bool>,
     log_disk: watch::Sender<Option<LogDisk>>,
+    low_disk_bytes: AtomicU64,
 }
 
 impl Health {
@@ -31,6 +32,7 @@ impl Health {
             has_caught_up: AtomicBool::default(),
             fenced: watch::Sender::default(),
             log_disk: watch::Sender::default(),
+            low_disk_bytes: AtomicU64::default(),
         }
     }
 
@@ -88,6 +90,15 @@ impl Health {
 
     pub(super) fn log_disk(&self) -> Option<LogDisk> {
         *self.log_disk.borrow()
+    }
+
+    pub(super) fn low_disk_bytes(&self) -> u64 {
+        self.low_disk_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The operator learns of it with the next status, within a heartbeat.
+    pub fn set_low_disk_bytes(&self, bytes: u64) {
+        self.low_disk_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub fn note_disk(&self, disk: LogDisk, is_high: bool) {

@@ -25,6 +25,7 @@ pub mod running;
 pub mod shipping;
 mod status;
 pub mod takeover;
+mod usage;
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -1,6 +1,6 @@
 //! The progress of a restore or a standby, and the request to promote the standby.
 
-use taskstore_proto::v1::{PromoteRequest, RestoreStatus, StandbyBlocker};
+use taskstore_proto::v1::{DataUsage, PromoteRequest, RestoreStatus, StandbyBlocker};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -12,6 +12,7 @@ use service::metrics::Metrics;
 pub struct Restore {
     status: watch::Sender<Option<RestoreStatus>>,
     promotion: watch::Sender<PromoteRequest>,
+    source_usage: watch::Sender<Option<DataUsage>>,
     started_at: Instant,
 }
 
@@ -38,6 +39,7 @@ impl Restore {
         Restore {
             status: watch::Sender::default(),
             promotion: watch::Sender::default(),
+            source_usage: watch::Sender::default(),
             started_at: Instant::now(),
         }
     }
@@ -48,6 +50,16 @@ impl Restore {
 
     pub fn set_status(&self, status: RestoreStatus) {
         self.status.send_replace(Some(status));
+    }
+
+    pub(super) fn source_usage(&self) -> Option<DataUsage> {
+        *self.source_usage.borrow()
+    }
+
+    pub fn set_source_usage(&self, usage: Option<DataUsage>) {
+        if self.source_usage.send_replace(usage) != usage {
+            self.status.send_modify(|_| {});
+        }
     }
 
     pub(super) fn watch_status(&self) -> watch::Receiver<Option<RestoreStatus>> {

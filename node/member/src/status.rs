@@ -40,6 +40,8 @@ impl Member {
             certificate_sha256: tls.certificate_sha256.clone(),
             bundle_sha256: tls.bundle_sha256.clone(),
             disk_high_water: own.disk_high_water,
+            low_disk_bytes: self.health.low_disk_bytes(),
+            source_usage: self.restore.source_usage(),
             fenced: self.health.is_fenced(),
             restore: self.restore.status(),
             stamped: inspected.and_then(|found| found.stamped.as_ref().map(identity_message)),

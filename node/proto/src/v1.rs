@@ -65,6 +65,12 @@ pub struct MemberStatus {
     /// Set only if Raft is running and the store has budgets, which requires feature level 7. Up to a second old.
     #[prost(message, optional, tag = "19")]
     pub capacity: ::core::option::Option<CapacityStatus>,
+    /// Size of the member's file system while its free space nears the high-water mark. Otherwise 0.
+    #[prost(uint64, tag = "20")]
+    pub low_disk_bytes: u64,
+    /// The most data that a restore or a standby has to hold. Absent if the bucket does not say.
+    #[prost(message, optional, tag = "21")]
+    pub source_usage: ::core::option::Option<DataUsage>,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -74,6 +80,27 @@ impl ::prost::Name for MemberStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.MemberStatus".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataUsage {
+    /// Excludes history.
+    #[prost(uint64, tag = "1")]
+    pub memory_bytes: u64,
+    /// Excludes history.
+    #[prost(uint64, tag = "2")]
+    pub storage_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub history_bytes: u64,
+}
+impl ::prost::Name for DataUsage {
+    const NAME: &'static str = "DataUsage";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.DataUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.DataUsage".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

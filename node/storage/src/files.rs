@@ -221,7 +221,7 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 pub fn volume_bytes(path: &Path) -> io::Result<u64> {
     #[cfg(feature = "simulation")]
     if let Some(disk) = host::provided::<super::step::simulated::Disk>() {
-        return Ok(disk.volume_bytes);
+        return Ok((disk.volume_bytes)());
     }
     let volume = statvfs(path)?;
     Ok(volume.f_blocks * volume.f_frsize)

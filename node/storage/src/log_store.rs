@@ -69,15 +69,19 @@ impl LogDisk {
         self.used_bytes * 100 >= self.usable_bytes * LOG_HIGH_WATER_PERCENT
     }
 
-    /// Whether the file system has space for spilled payloads and for a snapshot that outgrows its reservation. If not,
-    /// creates are rejected.
-    pub fn has_space_for(&self, state: &state::State) -> bool {
+    /// The high-water mark: the free space for spilled payloads, and for a snapshot that outgrows its reservation. With
+    /// less, creates are rejected.
+    pub fn free_bytes_needed(&self, state: &state::State) -> u64 {
         let mut needed = state.payload_bytes() / 5 * 4;
         if state.feature_level().has(Feature::Checkpoints) {
             // A checkpoint writes only the payloads in the log, and must be able to compact a file.
             needed = needed.min(self.used_bytes + PAYLOAD_FILE_BYTES);
         }
-        self.filesystem_free_bytes >= FREE_BYTES_MIN + needed
+        FREE_BYTES_MIN + needed
+    }
+
+    pub fn has_space_for(&self, state: &state::State) -> bool {
+        self.filesystem_free_bytes >= self.free_bytes_needed(state)
     }
 }
 

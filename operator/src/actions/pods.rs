@@ -6,6 +6,7 @@ use crds::MemberId;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
+use crate::world::sizes::Memory;
 use crate::world::{StartMode, VersionedRef, short};
 
 const NOT_SERVING: &str = "the member is not voting or serving; deleted by UID";
@@ -121,6 +122,16 @@ described_enum! {
             ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
                 "the member keeps running, and the change is rejected if the pod has changed").heals().optional()
         };
+
+        /// Raises the memory of the member's container in place. A rejection is remembered.
+        Resize(pod: VersionedRef, memory: Memory) => ActionInfo::new("ResizePod",
+            format!("resize memory of {} to {}", short(pod.member), memory.limit.0),
+            "the member keeps running, and the change is rejected if the pod has changed");
+
+        /// Updates the hash of a pod that was resized.
+        MarkResized(pod: VersionedRef, memory: Memory) => ActionInfo::new("MarkResized",
+            format!("mark pod of {} resized", short(pod.member)),
+            "its container has the new memory, and the change is rejected if the pod has changed").optional().log_only();
 
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
         Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",

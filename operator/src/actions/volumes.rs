@@ -34,6 +34,11 @@ described_enum! {
             format!("expand PVC of {} to {size}", short(volume.member)),
             "volumes expand online, and the patch is conditional on the resourceVersion").heals();
 
+        /// Records the memory limit that autoscaling has given the member, or that it has none.
+        SetMemoryLimit(volume: VersionedRef, bytes: Option<u64>) => ActionInfo::new("SetMemoryLimit",
+            format!("record the memory limit on PVC of {}", short(volume.member)),
+            "only an annotation changes, and the patch is conditional on the resourceVersion").optional().log_only();
+
         /// Applies `spec.storage.labels` and `spec.storage.annotations`.
         SetMetadata { claim: String, version: String } => ActionInfo::new("SetVolumeMetadata",
             format!("update labels and annotations of PVC {claim}"),

@@ -22,6 +22,7 @@ use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
 use crate::world::Rejected;
 use crate::world::backups::{Call, Subject};
+use crate::world::sizes;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
@@ -175,7 +176,8 @@ async fn create_restore_test(
 ) -> Result {
     let from = &policy(scope)?.destination;
     let image = resources::pod::image(scope.cluster, &scope.observed.default_image);
-    let mut pod = resources::restore_test::build(scope.cluster, from, lineage, location, image);
+    let sized = sizes::for_restore_test(scope.cluster);
+    let mut pod = resources::restore_test::build(&sized, from, lineage, location, image);
     if let Some(to) = shipped_to {
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());

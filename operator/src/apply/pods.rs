@@ -6,14 +6,17 @@ use crds::names::{self, annotation, label};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
+use tracing::warn;
 
 use super::scope::Scope;
 use super::volumes;
-use super::writes::{create, patch};
+use super::writes::{create_for_member, patch};
 use crate::actions::PodAction;
-use crate::error::{Error, Result, outdated};
+use crate::clock;
+use crate::error::{Error, Result, is_rejection, kubernetes, outdated, reason};
 use crate::resources::{placement::Placement, pod, sidecar};
-use crate::world::{StartMode, VersionedRef};
+use crate::world::sizes::{self, Memory, Resource};
+use crate::world::{Rejected, StartMode, VersionedRef};
 
 pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
     let name = |pod: &VersionedRef| names::pod(scope.name(), pod.member);
@@ -39,8 +42,16 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 placement: Placement::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::image(scope.cluster, &scope.observed.default_image);
-            let pod = pod::build(scope.cluster, &identity, image, *start, *is_voter);
-            create(scope, context, &pod).await
+            let sized =
+                sizes::for_member(scope.cluster, *member, scope.observed.volume_of(*member));
+            let pod = pod::build(&sized, &identity, image, *start, *is_voter);
+            create_for_member(scope, context, &pod, (*member, Resource::Memory)).await
+        }
+        PodAction::Resize(pod, memory) => resize(scope, pod, memory).await,
+        PodAction::MarkResized(pod, memory) => {
+            let annotations = pod::hash_annotations(&memory.applied_to(scope.cluster));
+            let change = json!({ "metadata": { "annotations": annotations } });
+            patch::<Pod>(scope, "mark pod resized", &name(pod), &pod.version, change).await
         }
         PodAction::MarkVoter(pod) => {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });
@@ -62,11 +73,11 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 annotations[annotation::REPLACED_IMAGE] =
                     json!(started.filter(|_| replaces.is_some()));
             }
-            let list = match observed.and_then(|pod| pod.app.as_ref()) {
-                None => "containers",
-                Some(_) => "initContainers",
-            };
-            let images = [(list, names::MEMBER_CONTAINER, image.as_str())];
+            let images = [(
+                member_list(scope, pod),
+                names::MEMBER_CONTAINER,
+                image.as_str(),
+            )];
             set_images(scope, "set image", pod, annotations, images).await
         }
         PodAction::SetAppImages {
@@ -90,6 +101,55 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             set_images(scope, context, pod, annotations, images).await
         }
     }
+}
+
+/// Returns the list of the pod's spec that has the member's container.
+fn member_list(scope: &Scope<'_>, pod: &VersionedRef) -> &'static str {
+    match scope
+        .observed
+        .pod_of(pod.member)
+        .and_then(|pod| pod.app.as_ref())
+    {
+        None => "containers",
+        Some(_) => "initContainers",
+    }
+}
+
+/// A rejection is remembered instead of returned, because the plan has another way to grow.
+async fn resize(scope: &Scope<'_>, pod: &VersionedRef, memory: &Memory) -> Result {
+    let resources = json!({
+        "requests": { "memory": memory.request_or_limit() },
+        "limits": { "memory": memory.limit },
+    });
+    let change = Patch::Strategic(json!({
+        "metadata": { "resourceVersion": pod.version },
+        "spec": { member_list(scope, pod): [{ "name": names::MEMBER_CONTAINER, "resources": resources }] },
+    }));
+    let (name, how) = (names::pod(scope.name(), pod.member), PatchParams::default());
+    let pods = scope.namespace.api::<Pod>();
+    let message = match pods.patch_subresource("resize", &name, &how, &change).await {
+        // If the pod itself is gone, nothing has its UID again.
+        Err(kube::Error::Api(status)) if status.is_not_found() => {
+            "resizing a pod needs Kubernetes 1.33 or later".to_owned()
+        }
+        Err(kube::Error::Api(status)) if is_rejection(&status) => {
+            reason(&status.message).to_owned()
+        }
+        patched => return patched.map(drop).map_err(kubernetes("resize pod")),
+    };
+    warn!(pod = name, error = message, "failed to resize pod");
+    let rejected = Rejected {
+        subject: (pod.uid.clone(), memory.limit_bytes()),
+        message,
+        at: clock::now(),
+    };
+    scope.memory(|memory| {
+        memory
+            .responses
+            .rejected_resize
+            .insert(pod.member, rejected)
+    });
+    Ok(())
 }
 
 async fn delete(scope: &Scope<'_>, pod: &VersionedRef, version: Option<&str>) -> Result {

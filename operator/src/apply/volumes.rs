@@ -8,20 +8,27 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use super::scope::Scope;
-use super::writes::{create, patch};
+use super::writes::{create_for_member, patch};
 use crate::actions::VolumeAction;
 use crate::clock;
 use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources::{self, label_of};
+use crate::world::sizes::{self, Resource};
 use crate::world::{Rejected, VersionedRef, short};
 
 pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
     match action {
         VolumeAction::Create(member) => {
-            let claim = resources::pvc::build(scope.cluster, &scope.cluster_id, *member);
-            create(scope, "create PVC", &claim).await
+            let sized = sizes::for_member(scope.cluster, *member, None);
+            let claim = resources::pvc::build(&sized, &scope.cluster_id, *member);
+            create_for_member(scope, "create PVC", &claim, (*member, Resource::Storage)).await
+        }
+        VolumeAction::SetMemoryLimit(volume, bytes) => {
+            let annotations = json!({ annotation::MEMORY_LIMIT: bytes.map(quantity::of_bytes) });
+            let change = json!({ "metadata": { "annotations": annotations } });
+            patch_pvc(scope, "record memory limit", volume, change).await
         }
         VolumeAction::MarkFormatted(volume) => {
             let change = labels(json!({ label::FORMATTED: label::TRUE }));

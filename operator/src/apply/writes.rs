@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crds::MemberId;
 use crds::template::TemplateMetadata;
 use kube::ResourceExt;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
@@ -9,8 +10,11 @@ use serde_json::{Value, json};
 
 use super::scope::Scope;
 use crate::clients::objects::Namespaced;
+use crate::clock;
 use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
+use crate::world::Rejected;
+use crate::world::sizes::{Resource, is_larger_successor};
 
 const OURS: &str = "taskstore.dev/";
 
@@ -26,6 +30,28 @@ pub async fn create<K: Namespaced>(scope: &Scope<'_>, context: &'static str, obj
         }
         created => created.map(drop).map_err(kubernetes(context)),
     }
+}
+
+/// Creates the pod or the PVC of a member. If a larger successor is rejected, the plan has to roll it back.
+pub async fn create_for_member<K: Namespaced>(
+    scope: &Scope<'_>,
+    context: &'static str,
+    object: &K,
+    subject: (MemberId, Resource),
+) -> Result {
+    let created = create(scope, context, object).await;
+    let rejection = created.as_ref().err().filter(|error| error.is_rejection());
+    if let Some(error) = rejection.filter(|_| is_larger_successor(scope.cluster, subject.0)) {
+        let (message, at) = (error.to_string(), clock::now());
+        scope.memory(|memory| {
+            memory.responses.rejected_successor = Some(Rejected {
+                subject,
+                message,
+                at,
+            })
+        });
+    }
+    created
 }
 
 /// Replaces exactly the version in `found`, preserving labels and annotations set by others.

@@ -4,12 +4,15 @@
 use std::time::Duration;
 
 use crds::MemberId;
+use limits::scaled;
 use taskstore_wire::v1;
 use tokio::time::Instant;
 
-use crate::world::capacity::{Capacity, FullNamespaces, MIB, Usage};
+use crate::world::capacity::{Capacity, FullNamespaces, MIB, Usage, needs_growth};
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(30);
+/// Simulated stores hold very little.
+const STEP_BYTES_MIN: u64 = scaled(scaled(MIB as usize)) as u64;
 
 pub fn read(status: &v1::CapacityStatus) -> Capacity {
     let memory = status.memory.unwrap_or_default();
@@ -42,10 +45,11 @@ fn round_down(bytes: u64, budget_bytes: u64) -> u64 {
 
 /// Returns the largest power of two up to 1/64 of `bytes`, and at least 1 MiB.
 fn step(bytes: u64) -> u64 {
-    1 << (bytes / 64).max(MIB).ilog2()
+    1 << (bytes / 64).max(STEP_BYTES_MIN).ilog2()
 }
 
-/// Passes a change of use at most once per interval. Other changes, and a namespace that becomes full, pass at once.
+/// Passes a change of use at most once per interval. Other changes pass at once, and so does use that fills a namespace
+/// or calls for growth.
 #[derive(Default)]
 pub struct Throttle {
     passed: Option<(Instant, Capacity)>,
@@ -66,9 +70,21 @@ impl Throttle {
             let budgets = [it.memory.budget_bytes, it.storage.budget_bytes];
             (budgets, it.has_quotas, it.full.is_some())
         };
+        let is_high = |it: Usage| needs_growth(it.used_bytes, it.budget_bytes);
+        let has_crossed = |passed: &Capacity| {
+            let pairs = [
+                (passed.memory, capacity.memory),
+                (passed.storage, capacity.storage),
+            ];
+            pairs
+                .into_iter()
+                .any(|(before, now)| is_high(now) && !is_high(before))
+        };
         match &self.passed {
             Some((_, passed)) if passed == capacity => {}
-            Some((at, passed)) if is_recent(at) && urgent(passed) == urgent(capacity) => {
+            Some((at, passed))
+                if is_recent(at) && urgent(passed) == urgent(capacity) && !has_crossed(passed) =>
+            {
                 capacity.clone_from(passed);
             }
             _ => self.passed = Some((now, capacity.clone())),
@@ -106,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn use_changes_once_per_interval_and_a_budget_at_once() {
+    fn use_changes_once_per_interval_unless_it_calls_for_growth() {
         let (mut throttle, start) = (Throttle::default(), Instant::now());
         let rows = [
             (0, 142, 10, 10),
@@ -114,6 +130,9 @@ mod tests {
             (30, 142, 30, 30),
             (31, 142, 40, 30),
             (32, 200, 50, 50),
+            (33, 200, 120, 50),
+            (34, 200, 122, 122),
+            (35, 200, 118, 122),
         ];
         for (second, budget_mib, used_mib, expected) in rows {
             let mut capacity = report(budget_mib, used_mib * MIB, "");

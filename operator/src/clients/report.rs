@@ -19,6 +19,7 @@ use taskstore_wire::v1;
 use super::capacity;
 use super::standby::{has_final_blocker, ownership};
 use crate::world::backups::{BackupProgress, Shipping};
+use crate::world::capacity::DataUsage;
 use crate::world::standby::{StandbyReport, TakeoverReport};
 use crate::world::{LogPosition, Phase, Raft, Report, RestoreProgress, quorum};
 
@@ -46,6 +47,12 @@ impl Report {
             ownership: status.ownership.as_ref().map(ownership).map(Box::new),
             capacity: capacity.map(capacity::read).map(Box::new),
             is_disk_high_water: status.disk_high_water,
+            low_disk_bytes: Some(status.low_disk_bytes).filter(|bytes| *bytes > 0),
+            source_usage: status.source_usage.map(|it| DataUsage {
+                memory_bytes: it.memory_bytes,
+                storage_bytes: it.storage_bytes,
+                history_bytes: it.history_bytes,
+            }),
             is_fenced: status.fenced,
             bundle: status.bundle_sha256.clone(),
             unknown_key: status.unknown_key.clone(),

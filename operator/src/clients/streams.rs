@@ -1,6 +1,6 @@
 //! Selects the members to keep status streams to: the leader, which reports on its peers, and any member that it cannot
-//! report on. All members are watched during a CA rotation and on stores with access rules, because only a member
-//! itself knows its CA bundle and the tokens it has seen.
+//! report on. All members are watched during a CA rotation, with access rules and with storage autoscaling, because
+//! only a member itself knows its CA bundle, the tokens it has seen and its free disk space.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,6 +10,7 @@ use crds::names::{self, ADMIN_PORT};
 use crds::{MemberId, TaskStoreCluster};
 
 use crate::world::capacity::lowered_limit;
+use crate::world::sizes::Resource;
 use crate::world::{Observed, Pod, PodPhase, identity, job, recorded};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,8 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
             observed.is_rotating()
                 // Only a member itself reports keys of tokens that it does not know.
                 || cluster.spec.access.is_some()
+                // Or that its disk is filling up.
+                || Resource::Storage.max(cluster).is_some()
                 || leader.id == pod.member
                 || !leader.raft.membership.contains(pod.member)
                 // A member that the leader does not reach may report the reason itself.

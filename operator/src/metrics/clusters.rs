@@ -43,6 +43,7 @@ impl Collector for Clusters {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let clusters = Vec::from_iter(self.caches.iter().flat_map(Store::state));
         conditions(&mut encoder, &clusters)?;
+        growing(&mut encoder, &clusters)?;
         let now = (clock::now(), Instant::now());
         let windows = clusters.iter().filter_map(|cluster| {
             let unshipped = self.backups.unshipped(&key(cluster), now.1);
@@ -75,6 +76,19 @@ fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]
         worst.flat_map(|(all, key)| all.iter().map(|it| ((named(key), labels(*it)), 1_i64)));
     let help = "1 for each cluster condition that needs attention; limited to 100 clusters";
     gauges(encoder, ("cluster_trouble", help, None), worst)
+}
+
+fn growing(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -> fmt::Result {
+    let growing = all
+        .iter()
+        .filter(|it| condition_keys(it).any(|(.., reason)| reason == Reason::Growing));
+    let keys = BTreeSet::from_iter(growing.map(|it| key(it)));
+    let help = "1 for each cluster whose memory or volumes are growing; limited to 100 clusters";
+    gauges(
+        encoder,
+        ("cluster_growing", help, None),
+        keys.iter().take(NAMED_MAX).map(|key| (named(key), 1_i64)),
+    )
 }
 
 /// The age of the newest state that a restore of a cluster could reach, and whether its log should be shipped.

@@ -14,6 +14,7 @@ use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::resize;
 use crate::resources::label_of;
 
 /// An object that belongs to a cluster. Changing it triggers a reconcile of that cluster.
@@ -55,13 +56,7 @@ impl ClusterObject for Pod {
             image: container.image,
             args: container.args,
             restart_policy: container.restart_policy,
-            resources: container.resources.and_then(|all| {
-                let memory = all.limits?.remove_entry("memory")?;
-                Some(ResourceRequirements {
-                    limits: Some([memory].into()),
-                    ..ResourceRequirements::default()
-                })
-            }),
+            resources: container.resources.map(only_memory),
             ..Container::default()
         };
         let all = |containers: Vec<Container>| containers.into_iter().map(strip).collect();
@@ -85,8 +80,22 @@ impl ClusterObject for Pod {
     }
 }
 
+fn only_memory(all: ResourceRequirements) -> ResourceRequirements {
+    let [requests, limits] =
+        [all.requests, all.limits].map(|list| Some([list?.remove_entry("memory")?].into()));
+    ResourceRequirements {
+        requests,
+        limits,
+        claims: None,
+    }
+}
+
 fn strip_status(status: &mut PodStatus) {
-    let is_read = |known: &PodCondition| ["Ready", "PodScheduled"].contains(&known.type_.as_str());
+    let is_read = |known: &PodCondition| {
+        [["Ready", "PodScheduled"], resize::CONDITIONS]
+            .as_flattened()
+            .contains(&known.type_.as_str())
+    };
     if let Some(conditions) = &mut status.conditions {
         conditions.retain(is_read);
     }
@@ -96,6 +105,7 @@ fn strip_status(status: &mut PodStatus) {
             name: std::mem::take(&mut known.name),
             container_id: known.container_id.take(),
             ready: known.ready,
+            resources: known.resources.take().map(only_memory),
             state: known.state.take(),
             last_state: known.last_state.take(),
             ..ContainerStatus::default()

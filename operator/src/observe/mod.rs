@@ -12,6 +12,7 @@ mod in_place;
 mod kinds;
 mod nodes;
 pub mod objects;
+mod resize;
 mod restore_test;
 mod secrets;
 mod snapshot;

@@ -15,9 +15,11 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::app::{app, is_member_ready, is_sidecar_mode, status_of, waits_for};
+use super::resize;
 use crate::authorities::fingerprints;
 use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::resources::{self, annotation_of as annotation, label_of as label};
+use crate::world::sizes::Memory;
 use crate::world::{
     BackupAccess, Budget, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem, Restore,
     RestoreRequest, StartMode, Volume, VolumeState, key, uid,
@@ -126,6 +128,8 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         class: spec.and_then(|spec| spec.storage_class_name.clone()),
         requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
+        memory_limit: annotation(meta, annotation::MEMORY_LIMIT)
+            .and_then(|it| quantity::units(&Quantity(it.into()))),
     })
 }
 
@@ -168,10 +172,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         false => Some(image.clone()),
     };
     let revision = annotation_value(annotation::RENDERER_REVISION);
-    let limits = container
-        .resources
-        .as_ref()
-        .and_then(|it| it.limits.as_ref());
+    let (memory_request, memory_limit) = resize::memory(container.resources.as_ref());
     Some(Pod {
         name: meta.name.clone()?,
         uid: meta.uid.clone()?,
@@ -201,7 +202,10 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         problem: problem_of(&status, MEMBER_CONTAINER),
         app: app(spec, &status, annotation_value),
         backup_access: BackupAccess::of_pod(meta, spec),
-        memory_limit: limits.and_then(|limits| quantity::units(limits.get("memory")?)),
+        memory_limit,
+        memory_request,
+        hashed_memory: annotation(meta, annotation::MEMORY).and_then(Memory::parse),
+        resize: resize::read(container, known, conditions),
     })
 }
 

@@ -32,6 +32,8 @@ pub struct Plan {
     pub quota_state: Option<QuotaState>,
     /// The TakeoverReady condition, as far as a standby's member or a primary's leader reports it.
     pub takeover: Option<Condition>,
+    /// The ScalingLimited condition. `None` leaves it unchanged.
+    pub scaling: Option<Condition>,
 }
 
 impl Plan {
@@ -80,7 +82,7 @@ impl<'a> Draft<'a> {
             identity: world::identity(cluster).unwrap_or(&PLACEHOLDER),
             recorded,
             leader: observed.leader(recorded),
-            desired: DesiredPod::of(cluster, observed),
+            desired: DesiredPod::of(cluster, observed, now),
             plan,
             shared: Vec::new(),
         }
@@ -270,6 +272,7 @@ impl Draft<'_> {
             id,
             job,
             is_migration: false,
+            is_growth: false,
             started_at: Time(self.now),
             deadline: None,
         });

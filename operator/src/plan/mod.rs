@@ -4,6 +4,7 @@
 //! The caller writes `Plan::progress` to status before it applies any of `Plan::actions`. A member is considered down
 //! only when a leader with a quorum says so.
 
+mod autoscaling;
 pub mod backups;
 mod budget;
 mod change;
@@ -29,7 +30,7 @@ use init::{bootstrap, founders, identity};
 use jiff::Timestamp;
 use maintenance::{
     access, ca_rotation, expansion, feature_level, fence, healing, hibernation, leader_transfer,
-    objects, quotas, retirement,
+    objects, quotas, resize, retirement,
 };
 use restore::in_place;
 
@@ -54,7 +55,10 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
     }
     match &draft.recorded.identity {
         Some(_) => phases(&mut draft),
-        None => identity::plan(&mut draft),
+        None => {
+            autoscaling::rebuild(&mut draft);
+            identity::plan(&mut draft);
+        }
     }
     draft.wake_when_overdue();
     draft.plan
@@ -72,12 +76,15 @@ fn phases(draft: &mut Draft<'_>) {
         return hibernation::plan(draft);
     }
     if restore::plan(draft) {
-        // The restored data may need a larger volume.
+        // The restored data may need more memory and a larger volume.
+        autoscaling::follow_source(draft);
         return expansion::plan(draft);
     }
     if in_place::cutover::plan(draft) || recover::plan(draft) {
         return;
     }
+
+    autoscaling::plan(draft);
 
     // Start at most one operation, then close the PDB before anything disrupts a member.
     in_place::begin(draft);
@@ -95,7 +102,9 @@ fn phases(draft: &mut Draft<'_>) {
 
     leader_transfer::plan(draft);
     retirement::plan(draft);
+    resize::plan(draft);
     expansion::plan(draft);
+    autoscaling::annotate_volumes(draft);
     fence::plan(draft);
     feature_level::plan(draft);
     access::plan(draft);

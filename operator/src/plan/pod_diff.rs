@@ -2,11 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crds::env::EnvVar;
 use crds::{MemberId, TaskStoreCluster};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::resources::{pod as rendered, revisions, sidecar};
-use crate::world::{App, Lifecycle, Observed, Owner, Pod, PodPhase, StartMode, audiences};
+use crate::world::sizes::{self, Memory, Resource};
+use crate::world::{
+    App, Lifecycle, Observed, Owner, Pod, PodPhase, Resize, StartMode, audiences, recorded,
+};
+
+/// How long a resize may wait for room on its node.
+pub const DEFERRED_MAX: SignedDuration = SignedDuration::from_mins(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodChange {
@@ -33,16 +40,33 @@ pub struct DesiredPod<'a> {
     audience: Option<String>,
     old_nodes: &'a BTreeSet<String>,
     hashes: BTreeMap<u32, String>,
+    /// By pod name, the memory of pods that match the spec with another memory.
+    other_memory: BTreeMap<&'a str, Memory>,
+    cluster: &'a TaskStoreCluster,
+    observed: &'a Observed,
+    now: Timestamp,
 }
 
 impl<'a> DesiredPod<'a> {
-    pub fn of(cluster: &'a TaskStoreCluster, observed: &'a Observed) -> Self {
+    pub fn of(cluster: &'a TaskStoreCluster, observed: &'a Observed, now: Timestamp) -> Self {
         let app = sidecar::App::of(cluster);
         let app_images = app.as_ref().map(sidecar::App::images).unwrap_or_default();
         let is_sidecar = |name: &&String| app.as_ref().is_some_and(|app| app.has_sidecar(name));
         let pods = observed.pods.values();
         let revisions: BTreeSet<u32> = pods.map(|pod| pod.renderer_revision).collect();
-        let hash = |revision| Some((revision, revisions::template_hash(cluster, revision)?));
+        let sized = sizes::in_effect(cluster);
+        let hash = |revision| Some((revision, revisions::template_hash(&sized, revision)?));
+        let hashes: BTreeMap<u32, String> = revisions.into_iter().filter_map(hash).collect();
+        let other_memory = observed.pods.values().filter_map(|pod| {
+            let revision = pod.renderer_revision;
+            hashes
+                .get(&revision)
+                .filter(|hash| **hash != pod.template_hash)?;
+            // A pod of an earlier operator does not say, but autoscaling starts from the spec.
+            let memory = pod.hashed_memory.clone().or_else(|| Memory::of(cluster))?;
+            let hash = revisions::template_hash(&memory.applied_to(cluster), revision)?;
+            (hash == pod.template_hash).then_some((pod.name.as_str(), memory))
+        });
         Self {
             named_image: cluster.spec.image.as_ref(),
             restarted_at: cluster.spec.restarted_at.as_ref().map(|time| time.0),
@@ -51,7 +75,11 @@ impl<'a> DesiredPod<'a> {
             app_images,
             audience: audiences(cluster).into_iter().next(),
             old_nodes: &observed.old_nodes,
-            hashes: revisions.into_iter().filter_map(hash).collect(),
+            other_memory: other_memory.collect(),
+            hashes,
+            cluster,
+            observed,
+            now,
         }
     }
 
@@ -78,7 +106,8 @@ impl<'a> DesiredPod<'a> {
             return None;
         }
         let hash = self.hashes.get(&pod.renderer_revision);
-        let is_rendered_otherwise = hash.is_some_and(|hash| *hash != pod.template_hash);
+        let is_rendered_otherwise =
+            hash.is_some_and(|hash| *hash != pod.template_hash) && !self.may_resize(pod);
         // The token is not hashed, so that removing the rules restarts nothing.
         let app = pod.app.as_ref();
         let lacks_token =
@@ -97,6 +126,67 @@ impl<'a> DesiredPod<'a> {
         }
     }
 
+    /// Whether the pod differs from the spec only in memory that it can get, or keep, without a restart.
+    fn may_resize(&self, pod: &Pod) -> bool {
+        let Some(memory) = self.other_memory.get(pod.name.as_str()) else {
+            return false;
+        };
+        let (limit, cluster) = (memory.limit_bytes(), self.cluster);
+        if limit == 0 || limit > Resource::Memory.wanted(cluster) {
+            return false;
+        }
+        let is_serving = pod.start == StartMode::Serve && pod.runs();
+        match Resource::Memory.is_automatic(cluster) {
+            // Nobody is watching, and a larger pod may not fit, so a serving pod is never deleted in order to grow.
+            true => is_serving || limit >= Resource::Memory.current(cluster),
+            // Members without budgets read their limit only at startup, and so does a variable that refers to it.
+            false => {
+                let reads_resources = |it: &EnvVar| {
+                    it.value_from
+                        .as_ref()
+                        .is_some_and(|from| from.resource_field_ref.is_some())
+                };
+                is_serving
+                    && recorded(cluster).capacity.is_some()
+                    && !cluster.spec.env.iter().any(reads_resources)
+                    && self.resize_problem(pod).is_none()
+            }
+        }
+    }
+
+    /// Returns the memory that a pod should be resized to, until its hash says that it has been.
+    pub fn resize(&self, pod: &Pod) -> Option<Memory> {
+        let wanted = Memory::grown(self.cluster, Resource::Memory.wanted(self.cluster))?;
+        let is_current = match self.other_memory.get(pod.name.as_str()) {
+            Some(memory) => *memory == wanted,
+            None => wanted.limit_bytes() == Resource::Memory.current(self.cluster),
+        };
+        let is_kept = pod.start == StartMode::Serve
+            && pod.lifecycle == Lifecycle::Present
+            && pod.phase != PodPhase::Ended
+            && self.hashes.contains_key(&pod.renderer_revision)
+            && self.diff(pod) != Some(PodChange::Template);
+        (is_kept && !is_current).then_some(wanted)
+    }
+
+    /// Returns why a pod does not get the wanted memory in place.
+    pub fn resize_problem(&self, pod: &Pod) -> Option<String> {
+        let wanted = Resource::Memory.wanted(self.cluster);
+        let rejected = self.observed.responses.rejected_resize.get(&pod.member);
+        match &pod.resize {
+            _ if pod.memory_limit != Some(wanted) => {
+                let rejected =
+                    rejected.filter(|it| it.subject.0 == pod.uid && it.subject.1 == wanted);
+                rejected.map(|it| it.message.clone())
+            }
+            Resize::Infeasible(message) => Some(message.clone()),
+            Resize::Deferred { since, message } => {
+                (*since + DEFERRED_MAX <= self.now).then(|| message.clone())
+            }
+            Resize::Done | Resize::InProgress => None,
+        }
+    }
+
     /// Returns the pending change if it needs a container restart.
     pub fn restart(&self, pod: &Pod) -> Option<PodChange> {
         self.change(pod).filter(|due| *due != PodChange::Name)
@@ -104,8 +194,8 @@ impl<'a> DesiredPod<'a> {
 }
 
 /// Returns the members whose pod needs a restart to match the spec.
-pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed) -> Vec<MemberId> {
-    let wanted = DesiredPod::of(cluster, observed);
+pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Vec<MemberId> {
+    let wanted = DesiredPod::of(cluster, observed, now);
     let is_outdated = |pod: &&Pod| pod.start == StartMode::Serve && wanted.restart(pod).is_some();
     let pods = observed.pods.values().filter(is_outdated);
     Vec::from_iter(BTreeSet::from_iter(pods.map(|pod| pod.member)))

@@ -47,7 +47,7 @@ pub fn explain(draft: &mut Draft<'_>) {
     if !to_migrate.is_empty() && !draft.is_migrating() {
         changes.push(format!("migrating {}", list(&to_migrate)));
     }
-    let mut to_update = outdated(draft.cluster, draft.observed);
+    let mut to_update = outdated(draft.cluster, draft.observed, draft.now);
     to_update.retain(|it| voters.contains(it) && !draft.needs_another_node(*it));
     if !to_update.is_empty() && !matches!(job, Job::Rollout(_)) {
         changes.push(format!("updating {}", list(&to_update)));

@@ -384,6 +384,16 @@ described_enum! {
             "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short(*member),
         ));
 
+        Resizing(members: Vec<MemberId>) => wait(Reason::Resizing, format!(
+            "waiting for the memory of {} to be resized in place", list(members),
+        ));
+
+        /// `sizes` is like `2Gi of memory`.
+        Growth { members: Vec<MemberId>, sizes: String } => wait(Reason::Replacing, format!(
+            "replacing {} with members that have {sizes}, one at a time; each serves until its replacement has caught \
+             up", list(members),
+        ));
+
         VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
             "waiting for the PVCs of {} to expand", list(members),
         ));

@@ -5,6 +5,8 @@
 //! Changing the rendering restarts nothing: pods pick it up when the user next changes a hashed field (`spec_hash`).
 //! Pods of revision 1 carry a hash of the rendered result, so `revisions` must undo the change for them.
 
+use std::collections::BTreeMap;
+
 use crds::cluster::UserIds;
 use crds::job::Job;
 use crds::names::{
@@ -22,6 +24,7 @@ use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFI
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
 use super::{add_metadata, manifest, member_labels, metadata, restore, sidecar, string_map};
+use crate::world::sizes::Memory;
 use crate::world::{
     BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace, recorded,
 };
@@ -74,14 +77,7 @@ pub fn build(
     if let Some(access) = access(cluster, identity, start) {
         labels.extend(access.labels());
     }
-    let (hash, revision) = (
-        spec_hash::hash(&cluster.spec),
-        RENDERER_REVISION.to_string(),
-    );
-    let mut annotations = string_map([
-        (annotation::TEMPLATE_HASH, &hash),
-        (annotation::RENDERER_REVISION, &revision),
-    ]);
+    let mut annotations = hash_annotations(cluster);
     if let Some(named) = &cluster.spec.image {
         annotations.insert(annotation::IMAGE.into(), named.clone());
     }
@@ -107,6 +103,20 @@ pub fn build(
         spec: Some(spec(cluster, identity, image, start)),
         ..Default::default()
     }
+}
+
+/// Returns the annotations that say which spec a pod matches.
+pub fn hash_annotations(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
+    let (hash, revision) = (
+        spec_hash::hash(&cluster.spec),
+        RENDERER_REVISION.to_string(),
+    );
+    let mut annotations = string_map([
+        (annotation::TEMPLATE_HASH, &hash),
+        (annotation::RENDERER_REVISION, &revision),
+    ]);
+    annotations.extend(Memory::of(cluster).map(|it| (annotation::MEMORY.into(), it.annotation())));
+    annotations
 }
 
 /// Returns a hint to append if the API server rejects a pod because of its user IDs.

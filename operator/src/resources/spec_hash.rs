@@ -19,6 +19,7 @@ pub const RENDERER_REVISION: u32 = 2;
 /// JSON pointers of the spec fields that need no new pod. Changing any other field recreates the pods.
 const WITHOUT_A_NEW_POD: &[&str] = &[
     "/access",
+    "/autoscaling",
     "/backup",
     "/featureLevel",
     "/fenced",
@@ -179,6 +180,7 @@ mod tests {
             json!({"replicas": 5, "image": "taskstore:2", "storage": {"size": "20Gi", "logBudget": "1024Mi"}}),
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"]}], "revoked": "leaked"}}),
             json!({"featureLevel": 6}),
+            json!({"autoscaling": {"maxMemory": "8Gi", "maxStorage": "64Gi"}}),
             json!({"backup": {"destination": {"url": "s3://b"}, "whenRecreated": "Restore", "ignorePredecessors": ["a"]}}),
             json!({"quotas": [{"namespaces": ["*"], "memory": "32Mi"}]}),
             json!({"service": {"type": "LoadBalancer"}, "tls": {"hostNames": ["tasks.example.org"]}}),

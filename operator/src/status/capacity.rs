@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use super::view::View;
 use crate::plan::reports::{Condition, no, yes};
 use crate::world::capacity::{FullNamespaces, MIB, Usage};
-use crate::world::recorded;
+use crate::world::{Volume, recorded};
 
 /// Keeps the last values while there is no leader.
 pub fn next(view: &View<'_>) -> Option<CapacityStatus> {
@@ -20,6 +20,15 @@ pub fn next(view: &View<'_>) -> Option<CapacityStatus> {
         storage: budget(capacity.storage),
         history: quantity(capacity.history_bytes),
     })
+}
+
+/// A volume that has not reached its request counts with the size that it has.
+pub fn largest_volume(view: &View<'_>) -> Option<Quantity> {
+    let volumes = view.observed.volumes.values().filter(|it| it.is_in_use());
+    volumes
+        .filter_map(Volume::reached_bytes)
+        .max()
+        .map(crds::quantity::of_bytes)
 }
 
 fn budget(usage: Usage) -> BudgetStatus {

@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
+use crate::world::sizes::Resource;
 use crate::world::{Pod, SecretState, list, quorum, short};
 
 type TypedCondition = (ConditionType, Condition);
@@ -61,6 +62,10 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
     match status.capacity {
         Some(_) => optional.push((ConditionType::CapacityAvailable, capacity::available(view))),
         None => remove(&mut status.conditions, ConditionType::CapacityAvailable),
+    }
+    match cluster.spec.autoscaling.is_some() || Resource::Memory.is_automatic(cluster) {
+        true => optional.push((ConditionType::ScalingLimited, plan.scaling.clone())),
+        false => remove(&mut status.conditions, ConditionType::ScalingLimited),
     }
     let (_, reason, message) = hibernated();
     let unseen = is_hibernated.then(|| unknown(reason, message));
@@ -223,7 +228,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (cluster, observed, plan) = (view.cluster, view.observed, view.plan);
     if cluster.spec.paused {
         let mut message = Waiting::Paused.message();
-        let outdated = outdated(cluster, observed);
+        let outdated = outdated(cluster, observed, view.now);
         if !outdated.is_empty() {
             let members = list(&outdated);
             message += &format!("; a rolling update is pending for {members}");
@@ -289,7 +294,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return yes(Reason::Healing, action.to_string());
     }
     // A blocked rolling update ends its operation, and only the next plan says what it waits for.
-    let outdated = outdated(cluster, observed);
+    let outdated = outdated(cluster, observed, view.now);
     if !outdated.is_empty() {
         return Waiting::PendingUpdates(outdated).info().condition;
     }

@@ -66,6 +66,7 @@ pub fn next(
         leader: leader.map(|leader| names::pod(cluster_name(cluster), leader.id)),
         feature_level: level.or(old.feature_level),
         capacity: capacity::next(&view),
+        volume_size: capacity::largest_volume(&view),
         backup: backups::next(cluster, observed, plan),
         template: template(observed).or(old.template.clone()),
         summary: Some(summary(&members, voters)),

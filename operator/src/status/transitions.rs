@@ -1,13 +1,16 @@
 //! Describes the status changes that an on-call engineer wants to see as Events: a new leader, the start and end of an
 //! operation or a split, and problems that begin or end.
 
+use std::cmp::Ordering;
+
 use crds::conditions::{State, get, is_true};
 use crds::job::Job;
 use crds::split::{Split, SplitPhase};
 use crds::status::{Operation, TaskStoreClusterStatus as Status};
-use crds::{ConditionType, Reason};
+use crds::{ConditionType, Reason, quantity};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::world::sizes::Resource;
 use crate::world::{list, short};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,12 +32,17 @@ fn normal(reason: &str, message: String) -> Transition {
 pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
     use ConditionType::{
-        BackupConflict, CapacityAvailable, QuotasReady, TakeoverReady, Unprotected,
+        BackupConflict, CapacityAvailable, QuotasReady, ScalingLimited, TakeoverReady, Unprotected,
     };
     let mut all = operations(old, new);
     all.extend(search(old, new));
     all.extend(leader(old, new));
     all.extend(splits(old, new));
+    all.extend(
+        Resource::ALL
+            .into_iter()
+            .filter_map(|it| scaling(old, new, it)),
+    );
     let kinds = [
         Ready,
         Stalled,
@@ -43,6 +51,7 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
         AccessReady,
         QuotasReady,
         CapacityAvailable,
+        ScalingLimited,
         BackupReady,
         TakeoverReady,
         Unprotected,
@@ -74,6 +83,38 @@ fn search(old: &Status, new: &Status) -> Option<Transition> {
         "NoPredecessor",
         "the bucket has no predecessor, so the store starts empty".into(),
     ))
+}
+
+fn scaling(old: &Status, new: &Status, resource: Resource) -> Option<Transition> {
+    let [before, now] = [old, new].map(|it| {
+        resource
+            .of(it.autoscaling.as_ref())
+            .cloned()
+            .unwrap_or_default()
+    });
+    if let Some(target) = now.target.filter(|it| Some(it) != before.target.as_ref()) {
+        return Some(normal(
+            "ScalingUp",
+            format!("growing the {resource} of each member to {}", target.0),
+        ));
+    }
+    let size = now
+        .current
+        .as_ref()
+        .map_or("the size in the spec", |it| &it.0);
+    let [from, to] =
+        [&before.current, &now.current].map(|it| it.as_ref().and_then(quantity::units));
+    match to.cmp(&from) {
+        Ordering::Greater => Some(normal(
+            "ScaledUp",
+            format!("the {resource} of each member is now {size}"),
+        )),
+        Ordering::Less => Some(normal(
+            "ScalingDown",
+            format!("returning the {resource} of each member to {size}"),
+        )),
+        Ordering::Equal => None,
+    }
 }
 
 fn leader(old: &Status, new: &Status) -> Option<Transition> {

@@ -1,8 +1,9 @@
 //! The store's budgets as its leader reports them, and the memory limits that they follow from.
 
-use crds::{MemberId, TaskStoreCluster, quantity};
+use crds::{MemberId, TaskStoreCluster};
 
 use super::pod::Pod;
+use super::sizes::Resource;
 
 pub const MIB: u64 = 1 << 20;
 
@@ -26,6 +27,21 @@ pub struct Usage {
     pub member: MemberId,
     /// Excludes history. Rounded down.
     pub used_bytes: u64,
+}
+
+/// Whether protected data has passed 60% of a budget, at which autoscaling grows the store. Creates are rejected from
+/// 87.5%.
+pub fn needs_growth(used_bytes: u64, budget_bytes: u64) -> bool {
+    used_bytes > budget_bytes / 5 * 3
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DataUsage {
+    /// Excludes history.
+    pub memory_bytes: u64,
+    /// Excludes history.
+    pub storage_bytes: u64,
+    pub history_bytes: u64,
 }
 
 impl Default for Usage {
@@ -61,9 +77,9 @@ pub struct Snapshot {
     pub member: MemberId,
 }
 
-/// Returns the spec's memory limit in bytes, if it is below the pod's.
+/// Returns the memory limit in effect, in bytes, if it is below the pod's.
 pub fn lowered_limit(cluster: &TaskStoreCluster, pod: &Pod) -> Option<u64> {
-    let limit = quantity::units(cluster.spec.resources.limits.get("memory")?)?;
+    let limit = Resource::Memory.current(cluster);
     // Kubernetes treats 0 as no limit.
     let running = pod.memory_limit.filter(|bytes| *bytes > 0);
     (limit > 0 && running.is_none_or(|running| limit < running)).then_some(limit)

@@ -8,7 +8,7 @@ use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
 use taskstore_proto::level::Level;
 
-use super::capacity::Capacity;
+use super::capacity::{Capacity, DataUsage};
 use super::standby::{StandbyReport, TakeoverReport};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +68,10 @@ pub struct Report {
     /// Set only for a leader whose store has budgets.
     pub capacity: Option<Box<Capacity>>,
     pub is_disk_high_water: bool,
+    /// The size of the file system, while its free space nears the high-water mark.
+    pub low_disk_bytes: Option<u64>,
+    /// The most data that a restore or a standby has to hold.
+    pub source_usage: Option<DataUsage>,
     /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,
     /// SHA-256 of each CA that the member trusts, in the order of the bundle that it has loaded.

@@ -18,6 +18,7 @@ mod pod;
 pub mod quorum;
 mod restore;
 mod secret_poll;
+pub mod sizes;
 pub mod standby;
 mod volume;
 
@@ -38,7 +39,7 @@ pub use credentials::{Authority, Credentials, SecretState};
 pub use format::{digest, list, predecessors, rfc3339, short};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
-pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
+pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, Resize, StartMode};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
@@ -94,6 +95,10 @@ pub struct Observed {
 pub struct Responses {
     /// Rejected PVC expansions, with the requested size in bytes.
     pub rejected_expansion: BTreeMap<MemberId, Rejected<u64>>,
+    /// Rejected resizes, with the pod's UID and the requested memory limit in bytes.
+    pub rejected_resize: BTreeMap<MemberId, Rejected<(String, u64)>>,
+    /// The last rejected pod or PVC of a member that was to replace a smaller one.
+    pub rejected_successor: Option<Rejected<(MemberId, sizes::Resource)>>,
     /// The last rejected restore test pod, with its location.
     pub rejected_restore_test: Option<Rejected<String>>,
     pub applied_rules: Option<AppliedRules>,

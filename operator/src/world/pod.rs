@@ -6,6 +6,7 @@ use crds::MemberId;
 use jiff::Timestamp;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
+use super::sizes::Memory;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
@@ -69,8 +70,25 @@ pub struct Pod {
     /// Set in sidecar mode.
     pub app: Option<App>,
     pub backup_access: BackupAccess,
-    /// Of the member's container, in bytes.
+    /// Of the member's container, in bytes, as the pod's spec asks for it.
     pub memory_limit: Option<u64>,
+    pub memory_request: Option<u64>,
+    /// The memory that `template_hash` was computed with. `None` without a limit, and from earlier operators.
+    pub hashed_memory: Option<Memory>,
+    pub resize: Resize,
+}
+
+/// Whether the member's container has the memory in the pod's spec.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Resize {
+    Done,
+    InProgress,
+    /// The node has no room now, or the runtime has failed. The kubelet keeps trying.
+    Deferred {
+        since: Timestamp,
+        message: String,
+    },
+    Infeasible(String),
 }
 
 impl Pod {

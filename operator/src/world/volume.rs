@@ -38,9 +38,16 @@ pub struct Volume {
     pub requested_bytes: u64,
     /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,
+    /// The memory limit that autoscaling has given the member, in bytes.
+    pub memory_limit: Option<u64>,
 }
 
 impl Volume {
+    /// The part of the request that the volume has reached. A provisioner may round the capacity up.
+    pub fn reached_bytes(&self) -> Option<u64> {
+        Some(self.capacity_bytes?.min(self.requested_bytes))
+    }
+
     pub fn is_in_use(&self) -> bool {
         self.lifecycle == Lifecycle::Present && self.state != VolumeState::Retired
     }

@@ -25,7 +25,7 @@ fn settled(limit: Option<&str>) -> World {
     world
 }
 
-fn set_limit(world: &mut World, limit: &str) {
+pub fn set_limit(world: &mut World, limit: &str) {
     let limits = [("memory".to_owned(), Quantity(limit.into()))];
     world.edit(|cluster| cluster.spec.resources.limits = limits.into());
 }
@@ -38,13 +38,13 @@ fn set_quotas(world: &mut World, patterns: &[&str]) {
     world.edit(|cluster| cluster.spec.quotas = quotas);
 }
 
-fn status(world: &World) -> TaskStoreClusterStatus {
+pub fn status(world: &World) -> TaskStoreClusterStatus {
     let cluster = world.cluster.clone().expect("there is a cluster");
     cluster.status.expect("it has a status")
 }
 
 /// Returns a condition as `status reason: message`, or `absent`.
-fn condition(world: &World, kind: ConditionType) -> String {
+pub fn condition(world: &World, kind: ConditionType) -> String {
     let status = status(world);
     get(&status.conditions, kind).map_or("absent".into(), |it| {
         format!("{} {}: {}", it.status, it.reason, it.message)
@@ -52,13 +52,13 @@ fn condition(world: &World, kind: ConditionType) -> String {
 }
 
 #[track_caller]
-fn assert_condition(world: &World, kind: ConditionType, start: &str) {
+pub fn assert_condition(world: &World, kind: ConditionType, start: &str) {
     let found = condition(world, kind);
     assert!(found.starts_with(start), "{found}");
 }
 
 /// Runs the operator, and returns the reasons of its Events. Warnings end in `!`.
-fn events(world: &mut World) -> Vec<String> {
+pub fn events(world: &mut World) -> Vec<String> {
     let before = status(world);
     world.run();
     let all = transitions::between(&before, &status(world)).into_iter();
@@ -142,7 +142,7 @@ fn status_shows_the_budgets_and_full_namespaces() {
     assert!(events(&mut world).is_empty());
     let expected = json!({
         "memory": {"budget": "332Mi", "used": "300Mi", "member": m(1)},
-        "storage": {"budget": "2048Mi", "used": "600Mi", "member": m(1)},
+        "storage": {"budget": "4864Mi", "used": "300Mi", "member": m(1)},
         "history": "20Mi",
     });
     assert_eq!(json!(status(&world).capacity), expected);
@@ -155,7 +155,7 @@ fn status_shows_the_budgets_and_full_namespaces() {
     let output = plugin::status::render(cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     let words = Vec::from_iter(output.split_whitespace()).join(" ");
     for line in [
-        "memory 332Mi 300Mi 20Mi m1 storage 2048Mi 600Mi 20Mi m1",
+        "memory 332Mi 300Mi 20Mi m1 storage 4864Mi 300Mi 20Mi m1",
         "CapacityAvailable False NamespaceFull 2 namespaces are full; namespace mail is full",
     ] {
         assert!(words.contains(line), "{output}");

@@ -8,6 +8,8 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::world::{Lifecycle, PodPhase, RestoreProgress, VolumeState};
 
+use crate::autoscaling;
+use crate::world::autoscaling::Resizing;
 use crate::world::faults::Effects;
 use crate::world::watches::View;
 use crate::world::{self, World};
@@ -436,6 +438,31 @@ fn resize_and_back(world: &mut World) {
     resize::<3>(world);
 }
 
+fn outgrow(world: &mut World) {
+    autoscaling::scaling::<3>(world);
+    (world.contents.used_mib, world.contents.payload_mib) = (100, 3_000);
+}
+
+fn outgrow_without_resize(world: &mut World) {
+    outgrow(world);
+    (world.room.resizing, world.has_fixed_volumes) = (Resizing::Rejected, true);
+}
+
+fn scale_down(world: &mut World) {
+    outgrow(world);
+    world.run();
+    world.contents.used_mib = 0;
+    world.run();
+    world.tick(24 * 3_600);
+}
+
+fn recover_grown_store(world: &mut World) {
+    world.create_recovering(&["lost"]);
+    autoscaling::enable(world);
+    (world.room.source, world.has_fixed_volumes) = (Some(autoscaling::LARGE), true);
+    (world.contents.used_mib, world.contents.payload_mib) = (300, 4_700);
+}
+
 #[rustfmt::skip]
 pub static CASES: &[Case] = &[
     Case { name: "create 1", from: 0, happens: create::<1> },
@@ -487,6 +514,10 @@ pub static CASES: &[Case] = &[
     Case { name: "one migrated to another class", from: 1, happens: |world| world.set_class(Some("fast")) },
     Case { name: "leader fenced", from: 3, happens: fence },
     Case { name: "volumes grown", from: 3, happens: grow },
+    Case { name: "grown in place", from: 0, happens: outgrow },
+    Case { name: "grown by replacement", from: 0, happens: outgrow_without_resize },
+    Case { name: "scaled down", from: 0, happens: scale_down },
+    Case { name: "grown store recovered", from: 0, happens: recover_grown_store },
     Case { name: "node drained", from: 3, happens: drain },
     Case { name: "quorum lost of 3", from: 3, happens: lose_quorum },
     Case { name: "quorum lost of 5", from: 5, happens: lose_quorum },

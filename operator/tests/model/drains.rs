@@ -99,7 +99,7 @@ fn drained_after(change: &Change, reconciles: usize, on_drain: OnDrain) {
     assert!(config.voters.iter().all(|voter| world.serves(*voter)));
     assert_eq!(world.objects.pods.len(), config.voters.len());
     let seen = world.look().expect("there is a cluster");
-    assert_eq!(operator::plan::outdated(&seen.0, &seen.1), []);
+    assert_eq!(operator::plan::outdated(&seen.0, &seen.1, world.now), []);
 }
 
 #[test]

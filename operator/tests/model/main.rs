@@ -3,6 +3,7 @@
 
 mod api_timeouts;
 mod apply;
+mod autoscaling;
 mod backups;
 mod capacity;
 mod cases;

@@ -540,7 +540,7 @@ fn a_newer_renderer_alone_makes_no_pod_outdated() {
     world.objects.default_image = "taskstore:2".into();
     assert_eq!(decided(&world), (vec![], vec![]));
     let (cluster, observed) = world.look().unwrap();
-    let wanted = DesiredPod::of(&cluster, &observed);
+    let wanted = DesiredPod::of(&cluster, &observed, world.now);
     assert!(
         observed
             .pods
@@ -550,7 +550,7 @@ fn a_newer_renderer_alone_makes_no_pod_outdated() {
     // A pod rendered by an older revision is still recognized as outdated.
     world.pod_mut(m(2)).renderer_revision -= 1;
     let (cluster, observed) = world.look().unwrap();
-    assert_eq!(outdated(&cluster, &observed), vec![m(2)]);
+    assert_eq!(outdated(&cluster, &observed, world.now), vec![m(2)]);
 }
 
 #[test]

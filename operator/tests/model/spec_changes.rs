@@ -98,6 +98,8 @@ fn fingerprint_of(world: &World) -> Vec<String> {
                 // These record past requests.
                 applied_quotas: _,
                 snapshot: _,
+                rejected_resize: _,
+                rejected_successor: _,
                 // Existing backups stay, whatever the spec says now.
                 rejected_restore_test: _,
             },
@@ -219,13 +221,15 @@ fn volume_line(volume: &Volume) -> String {
         lifecycle,
         requested_bytes,
         capacity_bytes,
+        memory_limit,
         // Repeats the spec, up to the moment when the store begins.
         settings: _,
         // Volumes keep their class if the spec names none. Otherwise a wrong one counts as misplaced.
         class: _,
     } = volume;
     format!(
-        "volume {state:?} {is_kept} {from_spec:?} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
+        "volume {state:?} {is_kept} {from_spec:?} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?} \
+         {memory_limit:?}"
     )
 }
 
@@ -259,6 +263,9 @@ fn pod_line(pod: &Pod) -> String {
         app,
         backup_access,
         memory_limit,
+        memory_request,
+        hashed_memory,
+        resize,
     } = pod;
     let app = app.as_ref().map(|app| {
         let App {
@@ -272,7 +279,8 @@ fn pod_line(pod: &Pod) -> String {
     });
     format!(
         "pod {phase:?} {ready} {lifecycle:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \
-         {named_image:?} {problem:?} {app:?} {backup_access:?} {memory_limit:?}"
+         {named_image:?} {problem:?} {app:?} {backup_access:?} {memory_limit:?} {memory_request:?} {hashed_memory:?} \
+         {resize:?}"
     )
 }
 

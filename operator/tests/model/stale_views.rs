@@ -8,7 +8,7 @@ fn facts(world: &World) -> impl PartialEq + std::fmt::Debug + use<> {
     let mut objects = world.objects.clone();
     objects.credentials = Default::default();
     objects.backups.requests = Default::default();
-    objects.responses.rejected_expansion.clear();
+    crate::world::autoscaling::forget_rejections(&mut objects);
     let members = (
         world.raft.clone(),
         world.disks.clone(),

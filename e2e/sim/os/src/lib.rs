@@ -18,5 +18,5 @@ mod world;
 
 pub use self::clock::{now, since_boot, sleep, wall_time};
 pub use self::machine::Machine;
-pub use self::process::{Command, Process, State, exit, provided};
+pub use self::process::{Command, MemoryLimit, Process, State, exit, provided};
 pub use self::world::{boot, digest, note};

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Waker;
 
 use crate::machine::Machine;
@@ -206,4 +207,18 @@ pub fn provided<T: Any + Clone>() -> Option<T> {
     let world = world();
     let mut values = world.processes[Process::current().0].provided.iter();
     values.find_map(|value| value.downcast_ref::<T>()).cloned()
+}
+
+/// A process's memory limit in bytes, which may change while it runs. 0 means no limit. It is not enforced.
+#[derive(Clone, Default)]
+pub struct MemoryLimit(Arc<AtomicU64>);
+
+impl MemoryLimit {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn set(&self, bytes: u64) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
 }

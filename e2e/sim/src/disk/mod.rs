@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ pub static FIRST_STEPS: Mutex<Option<BTreeSet<Step>>> = Mutex::new(None);
 pub struct Volume {
     pub root: PathBuf,
     /// Sets only the storage budget. Free space is simulated separately.
-    size_bytes: u64,
+    pub size_bytes: AtomicU64,
     sync_ms_max: u64,
     state: Mutex<State>,
 }
@@ -67,7 +68,7 @@ impl Volume {
         let state = Mutex::default();
         Arc::new(Volume {
             root,
-            size_bytes,
+            size_bytes: size_bytes.into(),
             sync_ms_max,
             state,
         })
@@ -82,11 +83,11 @@ impl Volume {
         // A killed process is never cleaned up, so it still holds its lock.
         let _ = fs::remove_file(self.root.join(storage::identity::LOCK));
         self.state().has_failed = false;
-        let (volume, measured) = (self.clone(), self.clone());
+        let [volume, measured, sized] = [(); 3].map(|()| self.clone());
         Disk {
             run: Arc::new(move |step, operation, run| volume.run(step, operation, run)),
             free_bytes: Arc::new(move || measured.free_bytes()),
-            volume_bytes: self.size_bytes,
+            volume_bytes: Arc::new(move || sized.size_bytes.load(Ordering::Relaxed)),
         }
     }
 

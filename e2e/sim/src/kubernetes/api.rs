@@ -68,6 +68,7 @@ pub enum Rejection {
     NotFound,
     AlreadyExists,
     Conflict,
+    Forbidden,
     ServiceUnavailable,
 }
 
@@ -76,6 +77,7 @@ impl Rejection {
         match self {
             Rejection::NotFound => StatusCode::NOT_FOUND,
             Rejection::AlreadyExists | Rejection::Conflict => StatusCode::CONFLICT,
+            Rejection::Forbidden => StatusCode::FORBIDDEN,
             Rejection::ServiceUnavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
     }

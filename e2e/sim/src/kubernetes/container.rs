@@ -71,7 +71,10 @@ impl Container {
         };
         let bucket: Arc<dyn ObjectStore> = Arc::new(cluster.sites[pod.node.site].bucket.clone());
         let command = Command::new(&pod.key.name, pod.node.machine, ip, main);
-        let command = command.provide(pod.volume.mount()).provide(bucket);
+        let mut command = command.provide(pod.volume.mount()).provide(bucket);
+        if let Some(limit) = &pod.memory_limit {
+            command = command.provide(limit.clone());
+        }
         let process = command.launcher(storage::types::with_seeded_raft).spawn();
         let failed_probes = Rc::new(Cell::new(PROBE_FAILURES_MAX));
         let prober = tokio::task::spawn_local(probe(ip, failed_probes.clone()));

@@ -3,16 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use crds::names::label;
 use serde_json::{Value, json};
 
-use super::Kubernetes;
 use super::api::resource::{BUDGETS, NODES, PODS, PVCS, SERVICES};
 use super::api::{Key, Object, is_deleting, items, text};
+use super::{Kubernetes, bytes};
 use crate::disk::Volume;
+use crate::timeline::{Milestone, reach};
 
 const ZONES: usize = 3;
+const REQUEST: &str = "/spec/resources/requests/storage";
 
 impl Kubernetes {
     pub(super) fn register_nodes(&self) {
@@ -35,6 +38,7 @@ impl Kubernetes {
         }
         let pods = self.api().list(PODS);
         self.release_volumes(&pods);
+        self.expand_volumes();
         self.count_disruptions(&pods);
         self.publish_services(&pods);
     }
@@ -64,7 +68,9 @@ impl Kubernetes {
             let nodes = self.nodes.iter().filter(|node| node.site == key.namespace);
             let node = nodes.min_by_key(|node| (!node.machine.is_up(), load(node.name.clone())))?;
             let (root, hardware) = (Path::new("volumes").join(uid), self.hardware);
-            let volume = Volume::create(root, hardware.volume_bytes(), hardware.sync_ms_max);
+            let requested = hardware.growth.and(bytes(&pvc, REQUEST));
+            let size_bytes = requested.unwrap_or_else(|| hardware.volume_bytes());
+            let volume = Volume::create(root, size_bytes, hardware.sync_ms_max);
             volumes.insert(uid.into(), (node.clone(), volume));
             let bound = json!({"status": {"phase": "Bound", "capacity": pvc["spec"]["resources"]["requests"]}});
             self.api().patch(&Key::of(PVCS, &pvc), &bound).ok()?;
@@ -91,6 +97,20 @@ impl Kubernetes {
                 self.volumes
                     .borrow_mut()
                     .remove(text(&pvc, "/metadata/uid"));
+            }
+        }
+    }
+
+    fn expand_volumes(&self) {
+        for pvc in self.api().list(PVCS) {
+            let sizes = bytes(&pvc, REQUEST).zip(bytes(&pvc, "/status/capacity/storage"));
+            if let Some((requested, _)) = sizes.filter(|(requested, has)| requested > has) {
+                let volume = &self.volumes.borrow()[text(&pvc, "/metadata/uid")].1;
+                volume.size_bytes.store(requested, Ordering::Relaxed);
+                let expanded =
+                    json!({"status": {"capacity": pvc["spec"]["resources"]["requests"]}});
+                let _ = self.api().patch(&Key::of(PVCS, &pvc), &expanded);
+                reach(Milestone::VolumeExpanded);
             }
         }
     }

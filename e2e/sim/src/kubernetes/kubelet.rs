@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use crds::names::MEMBER_CONTAINER;
 use serde_json::{Value, json};
-use sim_os::{State, net, now};
+use sim_os::{MemoryLimit, State, net, now};
 
 use super::api::resource::PODS;
 use super::api::{Key, is_deleting, text};
 use super::container::Container;
-use super::{Kubernetes, Node};
+use super::{Kubernetes, Node, Resize, bytes};
 use crate::checks::Invariant;
 use crate::disk::Volume;
 use crate::run::fail;
-use crate::timeline::say;
+use crate::timeline::{Milestone, reach, say};
 
 /// How long a node is silent before its pods are marked not ready.
 const NODE_GRACE: Duration = Duration::from_secs(40);
@@ -26,6 +26,8 @@ const RESTART_MS_MAX: u64 = 4_000;
 /// The exit code of a member whose disk has failed.
 const DISK_FAILED: i32 = 74;
 
+const MEMORY_LIMIT: &str = "/spec/containers/0/resources/limits/memory";
+
 pub struct Pod {
     pub key: Key,
     pub node: Rc<Node>,
@@ -33,6 +35,9 @@ pub struct Pod {
     pub container: Option<Container>,
     /// A power loss takes the address, and the pod then gets another.
     pub ip: Option<IpAddr>,
+    /// Of a pod whose spec sets one.
+    pub memory_limit: Option<MemoryLimit>,
+    is_resize_infeasible: bool,
     starts: u32,
     start_at: Duration,
     reported: Option<Status>,
@@ -44,6 +49,8 @@ struct Status {
     starts: u32,
     is_running: bool,
     is_ready: bool,
+    memory_limit: Option<u64>,
+    is_resize_infeasible: bool,
 }
 
 impl Kubernetes {
@@ -65,6 +72,7 @@ impl Kubernetes {
                 continue;
             }
             pod.reap();
+            self.resize(pod, &object);
             match &mut pod.container {
                 Some(container) if is_deleting(&object) => container.terminate(),
                 None if is_deleting(&object) => {
@@ -84,7 +92,14 @@ impl Kubernetes {
         object["spec"].get("nodeName")?;
         let pvc = self.pvc_of(object)?;
         let (node, volume) = self.volumes.borrow()[text(&pvc, "/metadata/uid")].clone();
+        let memory_limit = bytes(object, MEMORY_LIMIT).map(|bytes| {
+            let limit = MemoryLimit::default();
+            limit.set(bytes);
+            limit
+        });
         Some(Pod {
+            memory_limit,
+            is_resize_infeasible: false,
             key: Key::of(PODS, object),
             node,
             volume,
@@ -94,6 +109,21 @@ impl Kubernetes {
             start_at: restart_time(),
             reported: None,
         })
+    }
+
+    fn resize(&self, pod: &mut Pod, object: &Value) {
+        let limits = pod.memory_limit.as_ref().zip(bytes(object, MEMORY_LIMIT));
+        let Some((limit, wanted)) = limits.filter(|(limit, wanted)| limit.get() != *wanted) else {
+            return;
+        };
+        pod.is_resize_infeasible = self
+            .hardware
+            .growth
+            .is_some_and(|it| it.resize == Resize::Infeasible);
+        if !pod.is_resize_infeasible {
+            limit.set(wanted);
+            reach(Milestone::Resized);
+        }
     }
 
     fn start_container(&self, pod: &mut Pod, object: &Value) {
@@ -118,12 +148,16 @@ impl Kubernetes {
             "restartCount": status.starts.saturating_sub(1),
             "ready": status.is_ready,
             "state": state,
+            "resources": status.memory_limit.map(|bytes| json!({"limits": {"memory": bytes.to_string()}})),
         });
+        let condition = |kind: &str, holds: bool| json!({"type": kind, "status": if holds { "True" } else { "False" }});
+        let mut infeasible = condition("PodResizePending", status.is_resize_infeasible);
+        infeasible["reason"] = json!("Infeasible");
         let _ = self.api().update(&pod.key, |object| {
             object["status"] = json!({
                 "phase": if status.starts == 0 { "Pending" } else { "Running" },
                 "podIP": status.ip,
-                "conditions": [{"type": "Ready", "status": if status.is_ready { "True" } else { "False" }}],
+                "conditions": [condition("Ready", status.is_ready), infeasible],
                 "containerStatuses": [container],
             })
         });
@@ -133,6 +167,8 @@ impl Kubernetes {
 impl Pod {
     fn status(&self) -> Status {
         Status {
+            memory_limit: self.memory_limit.as_ref().map(MemoryLimit::get),
+            is_resize_infeasible: self.is_resize_infeasible,
             ip: self.ip,
             starts: self.starts,
             is_running: self.container.is_some(),

@@ -15,6 +15,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crds::quantity;
+use serde_json::Value;
 use sim_os::{Machine, Process};
 
 use self::api::Api;
@@ -37,6 +39,26 @@ pub struct Hardware {
     sync_ms_max: u64,
     has_little_memory: bool,
     has_small_volumes: bool,
+    /// Set if the stores use autoscaling. Pods and volumes then have the sizes that they ask for.
+    pub growth: Option<Growth>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Growth {
+    resize: Resize,
+    can_expand: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Resize {
+    Works,
+    Infeasible,
+    Unsupported,
+}
+
+/// Returns the quantity at a JSON pointer.
+fn bytes(object: &Value, pointer: &str) -> Option<u64> {
+    quantity::units(&serde_json::from_value(object.pointer(pointer)?.clone()).ok()?)
 }
 
 impl Hardware {
@@ -45,6 +67,15 @@ impl Hardware {
             sync_ms_max: pick(&[3, 3, 60]),
             has_little_memory: fastrand::u8(..5) == 0,
             has_small_volumes: fastrand::u8(..5) == 0,
+            growth: (fastrand::u8(..4) == 0).then(|| Growth {
+                resize: pick(&[
+                    Resize::Works,
+                    Resize::Works,
+                    Resize::Infeasible,
+                    Resize::Unsupported,
+                ]),
+                can_expand: fastrand::bool(),
+            }),
         }
     }
 
@@ -84,7 +115,7 @@ pub struct Site {
 
 pub struct Kubernetes {
     api: Arc<Api>,
-    hardware: Hardware,
+    pub hardware: Hardware,
     pub nodes: Vec<Rc<Node>>,
     pub sites: BTreeMap<&'static str, Site>,
     /// The local volumes of bound PVCs, by the PVC's UID.
@@ -105,6 +136,7 @@ impl Kubernetes {
                 site,
                 api: api.clone(),
                 health: Arc::default(),
+                growth: hardware.growth,
             },
             bucket: bucket::Connection::new(objects.clone()),
             operator_machine: Machine::add(),

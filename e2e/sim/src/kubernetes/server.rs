@@ -14,8 +14,9 @@ use http_body_util::StreamBody;
 use serde_json::{Value, json};
 use sim_os::{Process, now, sleep};
 
-use super::api::resource::{CLUSTERS, PODS};
+use super::api::resource::{CLUSTERS, PODS, PVCS};
 use super::api::{Api, Key, Rejection, items, text};
+use super::{Growth, Resize};
 use crate::checks::quorum;
 use crate::lock;
 use crate::run::{fail, history};
@@ -40,6 +41,7 @@ pub struct Server {
     pub site: &'static str,
     pub api: Arc<Api>,
     pub health: Arc<Mutex<Health>>,
+    pub growth: Option<Growth>,
 }
 
 impl Server {
@@ -57,7 +59,7 @@ impl Server {
         let body = serde_json::from_slice(&body.collect_bytes().await?).unwrap_or(Value::Null);
         let query = url::form_urlencoded::parse(request.uri.query().unwrap_or("").as_bytes());
         let query: BTreeMap<String, String> = query.into_owned().collect();
-        let (key, is_status) = parse_path(request.uri.path());
+        let (key, is_subresource) = parse_path(request.uri.path());
         self.delay().await;
         if query.contains_key("watch") {
             return Ok(respond(StatusCode::OK, self.watch(key, query)));
@@ -67,7 +69,7 @@ impl Server {
         let unavailable = Err(Rejection::ServiceUnavailable);
         let result = match fails() {
             true => unavailable.clone(),
-            false => self.handle(&request.method, key, is_status, &query, body),
+            false => self.handle(&request.method, key, is_subresource, &query, body),
         };
         let (status, body) = match if fails() { unavailable } else { result } {
             Ok(body) => (StatusCode::OK, body),
@@ -90,7 +92,7 @@ impl Server {
         &self,
         method: &Method,
         key: Key,
-        is_status: bool,
+        is_subresource: bool,
         query: &BTreeMap<String, String>,
         mut body: Value,
     ) -> Result<Value, Rejection> {
@@ -114,7 +116,7 @@ impl Server {
                 let name = text(&body, "/metadata/name").to_owned();
                 api.create(&Key { name, ..key }, body)
             }
-            Method::PUT if is_status => api.update(&key, |object| {
+            Method::PUT if is_subresource => api.update(&key, |object| {
                 object["status"] = body["status"].take();
                 object["metadata"]["resourceVersion"] = body["metadata"]["resourceVersion"].take();
             }),
@@ -123,6 +125,21 @@ impl Server {
                 *object = body;
                 status.into_iter().for_each(|it| object["status"] = it);
             }),
+            Method::PATCH if is_subresource => match self.growth.map(|it| it.resize) {
+                None | Some(Resize::Unsupported) => Err(Rejection::NotFound),
+                Some(_) => api.update(&key, |pod| {
+                    let resources = body["spec"]["containers"][0]["resources"].take();
+                    pod["spec"]["containers"][0]["resources"] = resources;
+                    pod["metadata"]["resourceVersion"] = body["metadata"]["resourceVersion"].take();
+                }),
+            },
+            Method::PATCH
+                if key.resource == PVCS
+                    && !body["spec"].is_null()
+                    && !self.growth.is_some_and(|it| it.can_expand) =>
+            {
+                Err(Rejection::Forbidden)
+            }
             Method::PATCH => api.patch(&key, &body),
             Method::DELETE => {
                 let deleted = api.delete(&key, &body["preconditions"]);
@@ -181,7 +198,7 @@ impl Server {
     }
 }
 
-/// Also returns whether the path names the status subresource.
+/// Also returns whether the path names a subresource: `status`, or a pod's `resize`.
 fn parse_path(path: &str) -> (Key, bool) {
     let parts = Vec::from_iter(path.split('/'));
     let (namespace, rest) = match &parts[..] {

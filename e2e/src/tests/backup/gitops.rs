@@ -25,14 +25,14 @@ const STORE: &str = "store";
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 
 /// A store's manifest, with a bucket of its own that can be taken away.
-struct Git<'a> {
+pub struct Git<'a> {
     test: &'a TestContext,
-    spec: Value,
+    pub spec: Value,
     bucket: TempDir,
 }
 
 impl<'a> Git<'a> {
-    async fn new(test: &'a TestContext, replicas: i32) -> Result<Self> {
+    pub async fn new(test: &'a TestContext, replicas: i32) -> Result<Self> {
         bucket::make().await?;
         let name = format!("gitops-{:08x}", fastrand::u32(..));
         let mut bucket = tempfile::Builder::new();
@@ -60,7 +60,7 @@ impl<'a> Git<'a> {
         self.test.store(STORE).await
     }
 
-    async fn sync(&self) -> Result<Store> {
+    pub async fn sync(&self) -> Result<Store> {
         self.send(&["apply", "--server-side", "--field-manager=gitops"])
             .await
     }
@@ -86,7 +86,7 @@ impl<'a> Git<'a> {
         waited.map(|_| store)
     }
 
-    async fn lose_namespace(&self) -> Result<()> {
+    pub async fn lose_namespace(&self) -> Result<()> {
         let (cluster, namespace) = (&self.test.cluster, &self.test.namespace);
         cluster
             .kubectl(&["delete", "namespace", namespace, KUBECTL_TIMEOUT])

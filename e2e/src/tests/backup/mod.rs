@@ -1,5 +1,6 @@
 //! Backups and restores.
 
+pub mod autoscaling;
 pub mod destination_check;
 pub mod gitops;
 pub mod in_place;

@@ -7,7 +7,7 @@ use storage::files::volume_bytes;
 use storage::log_store::LogStore;
 
 pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resources> + use<> {
-    let (cgroup, configured_bytes) = (MemoryCgroup::own(), config.memory_limit_bytes);
+    let memory_limit_bytes = memory_limit(config);
     // An existing log keeps the size that it was created with.
     let log_bytes = log
         .disk()
@@ -18,11 +18,21 @@ pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resour
         // A volume never shrinks, but ZFS reports a smaller size as other data fills its pool. That is a full disk,
         // which must not lower the budget and evict the whole store's history.
         largest_bytes = volume_bytes(&data_dir).ok()?.max(largest_bytes);
-        let limit_bytes = configured_bytes.or_else(|| cgroup.as_ref()?.limit_bytes());
         Some(Resources {
-            memory_limit_bytes: limit_bytes.filter(|bytes| *bytes > 0),
+            memory_limit_bytes: memory_limit_bytes(),
             volume_bytes: largest_bytes,
             log_bytes,
         })
+    }
+}
+
+/// Returns a function that reads the current limit, in bytes.
+pub fn memory_limit(config: &Config) -> impl Fn() -> Option<u64> + use<> {
+    let (cgroup, configured_bytes) = (MemoryCgroup::own(), config.memory_limit_bytes);
+    move || {
+        let limit_bytes = host::simulated_memory_limit().or(configured_bytes);
+        limit_bytes
+            .or_else(|| cgroup.as_ref()?.limit_bytes())
+            .filter(|bytes| *bytes > 0)
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use member::Member;
+use storage::files::volume_bytes;
 use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 
@@ -13,13 +14,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut is_low = false;
     loop {
         interval.tick().await;
         match log.disk() {
             Ok(disk) => {
-                let has_space = store.read(|state| disk.has_space_for(state));
+                let needed_bytes = store.read(|state| disk.free_bytes_needed(state));
+                let spare_bytes = disk.filesystem_free_bytes.checked_sub(needed_bytes);
                 let is_stuck = disk.is_high() && log.budget().is_stuck();
-                member.health.note_disk(disk, is_stuck || !has_space);
+                member
+                    .health
+                    .note_disk(disk, is_stuck || spare_bytes.is_none());
+                let size_bytes = volume_bytes(&member.config.data_dir).unwrap_or(0);
+                // The mark moves with the log, so a low disk needs more room before it counts as fine again.
+                is_low = spare_bytes.unwrap_or(0) < size_bytes / if is_low { 6 } else { 8 };
+                member
+                    .health
+                    .set_low_disk_bytes(if is_low { size_bytes } else { 0 });
             }
             Err(error) => tracing::warn!(%error, "cannot read free disk space"),
         }

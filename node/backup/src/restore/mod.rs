@@ -182,7 +182,7 @@ pub async fn restore(
 
 /// Selects the base backup. An unreadable backup is skipped only if it is older than the selected one, because a newer
 /// one may hold data that no other backup has.
-pub(crate) async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
+pub async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
     let is_beyond = |manifest: &Manifest| match source.upto {
         RecoveryTarget::Latest => false,
         RecoveryTarget::Index(index) => manifest.log_id.index > index,

@@ -15,6 +15,7 @@ use super::monitor::Monitor;
 use crate::backups::Backups;
 use crate::log_id;
 use crate::running::Running;
+use crate::usage;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::log::chain::{self, ChainBackup, Start, Tail};
@@ -66,7 +67,8 @@ impl Shipper {
         let monitor = self
             .monitor
             .run(&self.running, &self.spec.target, &self.shipped);
-        tokio::join!(self.keep_shipping(), monitor);
+        let usage = usage::keep_recording(&self.running, &self.spec.target);
+        tokio::join!(self.keep_shipping(), monitor, usage);
     }
 
     async fn keep_shipping(&self) {

@@ -14,7 +14,7 @@ pub struct Disk {
     /// Runs the operation once, or fails without running it.
     pub run: Arc<RunStep>,
     pub free_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
-    pub volume_bytes: u64,
+    pub volume_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
 #[cfg(feature = "simulation")]

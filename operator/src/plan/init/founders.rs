@@ -4,12 +4,13 @@
 //! A member ID never gets a second volume, so the founder gets a new ID. A volume that may hold data is retired, never
 //! deleted.
 
+use crds::MemberId;
 use crds::job::{BootstrapStep, Job};
-use crds::{MemberId, quantity};
 
 use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::resources::pvc;
+use crate::world::sizes::Resource;
 use crate::world::{Lifecycle, Phase, Report, Volume, VolumeState};
 
 /// Stop retiring volumes after this many. If every new volume seems to hold other data, the cause is elsewhere.
@@ -58,13 +59,12 @@ fn needs_new_volume(draft: &Draft<'_>, founder: MemberId) -> bool {
 }
 
 pub fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
-    let size = quantity::units(&draft.cluster.spec.storage.size);
     let wanted = pvc::settings(draft.cluster);
     volume
         .settings
         .as_ref()
         .is_none_or(|asked| *asked == wanted)
-        && size.is_none_or(|size| volume.requested_bytes <= size)
+        && volume.requested_bytes <= Resource::Storage.current(draft.cluster)
 }
 
 fn clean_up(draft: &mut Draft<'_>) {

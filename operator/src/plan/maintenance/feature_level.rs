@@ -24,7 +24,8 @@ pub fn plan(draft: &mut Draft<'_>) {
         return;
     };
     let (current, available) = (leader.raft.feature_level, leader.raft.feature_level_max);
-    if available == Level::UNKNOWN || !outdated(draft.cluster, draft.observed).is_empty() {
+    if available == Level::UNKNOWN || !outdated(draft.cluster, draft.observed, draft.now).is_empty()
+    {
         return;
     }
     let level = spec

@@ -3,8 +3,8 @@
 //! A terminated pod is deleted by UID and recreated with the same volume and identity. A PVC is created only for a
 //! member that never had one: a member that may have voted must never restart on an empty disk.
 
-use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
+use crds::{MemberId, quantity};
 use jiff::SignedDuration;
 
 use crate::actions::{CertificateAction, DeleteReason, PodAction, VolumeAction};
@@ -175,7 +175,7 @@ fn missing_volume(draft: &Draft<'_>, volume: &Volume, problem: &str) -> String {
         Some(class) => format!("storage class {class}"),
         None => "the default storage class".to_owned(),
     };
-    let size = &storage.size.0;
+    let size = quantity::of_bytes(volume.requested_bytes).0;
     format!("; its PVC is unbound: no {size} volume is available from {class} (spec.storage)")
 }
 

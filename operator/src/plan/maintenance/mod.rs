@@ -13,4 +13,5 @@ pub mod objects;
 pub mod pod_update;
 mod pvc_metadata;
 pub mod quotas;
+pub mod resize;
 pub mod retirement;

@@ -8,6 +8,7 @@ use crate::actions::{Impact, PodAction};
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
 use crate::plan::roster::MemberRole;
+use crate::world::sizes::Resource;
 use crate::world::{Leader, Pod, StartMode};
 
 /// Whether the pod can change without affecting the quorum: it is not running, or has never voted.
@@ -23,6 +24,9 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     };
     pod.start == StartMode::Inspect
         || draft.recorded.standby.is_some()
+        // A restore starts over with the memory that its data needs.
+        || (pod.start == StartMode::Restore && pod.memory_limit < Some(Resource::Memory.current(draft.cluster))
+            && Resource::Memory.is_automatic(draft.cluster))
         || never_voted
         || (!pod.runs() && !draft.leader.is_some_and(is_alive))
 }

@@ -4,12 +4,15 @@
 //! has caught up, so a class or selector that cannot work only leaves the new pod Pending. That member is rolled back
 //! when the spec is corrected, or when scaling or a lost voter takes priority.
 //!
+//! Autoscaling uses the same replacement for a voter that cannot grow in place.
+//!
 //! Progress is derived from the PVCs and pods. Migrations do not count against `spec.replacement.maxPerHour`.
 
 use crds::MemberId;
 use crds::job::{Job, JoinStep};
 
 use super::priority::is_preempted;
+use crate::plan::autoscaling::growth;
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
@@ -60,7 +63,8 @@ fn next(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<(MemberId, Vec<Mem
             *it == leader.id,
         )
     };
-    let next = pending(draft).into_iter().min_by_key(order)?;
+    let misplaced = pending(draft).into_iter().min_by_key(order);
+    let next = misplaced.or_else(|| growth::pending(draft).into_iter().min_by_key(order))?;
     let mut blockers = Vec::from_iter(leader.voters().iter().copied());
     blockers.retain(|voter| {
         draft.cluster.spec.fenced.contains(voter)
@@ -75,20 +79,26 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
         && blockers.is_empty()
     {
         draft.begin(Job::Replace(member, JoinStep::Reserve));
+        let is_growth = !is_misplaced(draft, member);
         if let Some(operation) = &mut draft.plan.progress.operation {
-            operation.is_migration = true;
+            (operation.is_migration, operation.is_growth) = (true, is_growth);
         }
     }
 }
 
 pub fn should_continue(draft: &mut Draft<'_>, change: &Change<'_>, old: MemberId) -> bool {
-    is_misplaced(draft, old)
+    let is_needed = match draft.is_growing() {
+        true => growth::should_continue(draft, change, old),
+        false => is_misplaced(draft, old),
+    };
+    is_needed
         && !change.new.iter().any(|new| is_misplaced(draft, *new))
         && !is_preempted(draft, &change.leader, old)
 }
 
 /// Reports what is left of a migration, or why it cannot continue.
 pub fn explain(draft: &mut Draft<'_>) {
+    growth::explain(draft);
     let members = pending(draft);
     let Some(leader) = draft.leader else {
         let is_stranded =
@@ -99,7 +109,7 @@ pub fn explain(draft: &mut Draft<'_>) {
         }
         return;
     };
-    if draft.is_migrating() && !members.is_empty() {
+    if draft.is_migrating() && !draft.is_growing() && !members.is_empty() {
         let class = draft.cluster.spec.storage.class_name.clone();
         let class = class.filter(|_| members.iter().any(|it| draft.needs_another_class(*it)));
         draft.wait(Waiting::Migration { members, class });

@@ -61,7 +61,7 @@ fn are_all_healthy(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
     !draft.is_changing()
         && leader.voters().len() == draft.replicas()
         && leader.voters().iter().all(is_healthy)
-        && outdated(draft.cluster, draft.observed).is_empty()
+        && outdated(draft.cluster, draft.observed, draft.now).is_empty()
 }
 
 /// Returns when all voters will have been healthy for `spec.replacement.after`.

@@ -25,9 +25,10 @@ use jiff::SignedDuration;
 use self::first_member::record;
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
-use crate::plan::maintenance::healing;
+use crate::plan::maintenance::{expansion, healing};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
+use crate::world::sizes::Resource;
 use crate::world::{
     Lifecycle, Phase, Report, Restore, RestoreProgress, RestoreRequest, StartMode, VolumeState, uid,
 };
@@ -84,20 +85,45 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     };
     standby::record_request(draft);
     recovery::update_destination(draft);
-    if draft.plan.progress.standby.is_some() {
+    let is_standby = draft.plan.progress.standby.is_some();
+    if is_standby {
         standby::maintain(draft, first);
         if recovery::is_abandoned(draft) {
             draft.delete_pod(first.new, DeleteReason::Cancelled);
             return true;
         }
+    }
+    if is_standby || Resource::Storage.is_automatic(draft.cluster) {
+        remove_earlier_pods(draft, first);
         if standby::has_lost_volume(draft, first.new) {
             let next = draft.next_member(first.new.incarnation());
             record(draft, &draft.identity.cluster_id, next, None);
             return true;
         }
+        discard_small_volume(draft, first.new);
     }
     fill(draft, first);
     true
+}
+
+/// Removes what is left of members that lost their volumes.
+fn remove_earlier_pods(draft: &mut Draft<'_>, step: RestoreTarget) {
+    let pods = draft.observed.pods.values().map(|pod| pod.member);
+    for earlier in pods.filter(|member| *member != step.new && Some(*member) != step.before) {
+        draft.delete_certificate(earlier);
+        draft.delete_pod(earlier, DeleteReason::Cancelled);
+    }
+}
+
+/// Starts over on a new volume if this one cannot expand to fit the data. It holds nothing that the bucket lacks.
+fn discard_small_volume(draft: &mut Draft<'_>, member: MemberId) {
+    let is_blank = draft.observed.phase_of(member) == Some(Phase::Blank);
+    let volume = draft
+        .own_volume(member)
+        .filter(|it| is_blank && it.is_in_use());
+    if let Some(volume) = volume.filter(|it| expansion::problem(draft, it).is_some()) {
+        draft.act(VolumeAction::DeleteUnused(volume.seen()));
+    }
 }
 
 fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {

@@ -7,7 +7,7 @@ use crds::job::RestoreTarget;
 use crds::standby::{FollowSource, Promote, StandbyStatus};
 use crds::{MemberId, Reason, duration};
 
-use crate::actions::{DeleteReason, MemberAction, VolumeAction};
+use crate::actions::{MemberAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::loss;
 use crate::plan::reports::{no, yes};
@@ -34,16 +34,11 @@ pub fn record_request(draft: &mut Draft<'_>) {
     standby.follow.promote = standby.follow.promote.max(follow.promote);
 }
 
-/// Removes the operation's deadline, and what is left of members that lost their volumes.
+/// Removes the operation's deadline, and a volume that the standby cannot reach.
 pub fn maintain(draft: &mut Draft<'_>, step: RestoreTarget) {
     // Following never ends by itself, and a switchover waits indefinitely.
     if let Some(operation) = &mut draft.plan.progress.operation {
         operation.deadline = None;
-    }
-    let pods = draft.observed.pods.values().map(|pod| pod.member);
-    for earlier in pods.filter(|member| *member != step.new && Some(*member) != step.before) {
-        draft.delete_certificate(earlier);
-        draft.delete_pod(earlier, DeleteReason::Cancelled);
     }
     leave_drained_node(draft, step.new);
 }

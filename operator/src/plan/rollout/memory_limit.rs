@@ -1,14 +1,14 @@
 //! Keeps a rolling update from restarting a member with a memory limit that the data does not fit. The member would be
 //! OOM-killed while it loads the data, before the store could evict anything.
 
-use limits::MemoryPlan;
+use limits::memory_budget_bytes;
 
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
 use crate::plan::waiting::Waiting;
-use crate::world::Pod;
 use crate::world::capacity::{MIB, Snapshot, lowered_limit};
+use crate::world::{Pod, sizes};
 
 /// The limit needed is reported as a multiple of this.
 const LIMIT_STEP_BYTES: u64 = 64 * MIB;
@@ -18,7 +18,9 @@ pub fn hold(draft: &Draft<'_>, pod: &Pod) -> Option<Waiting> {
     let limit_bytes = next_limit(draft, pod)?;
     let data_bytes = draft.observed.capacity(draft.leader?.id)?.data_bytes;
     (data_bytes > data_bytes_max(limit_bytes)).then(|| Waiting::MemoryLimitTooLow {
-        limit: draft.cluster.spec.resources.limits["memory"].0.clone(),
+        limit: sizes::in_effect(draft.cluster).spec.resources.limits["memory"]
+            .0
+            .clone(),
         data_mib: data_bytes.div_ceil(MIB),
         needed_mib: limit_needed(data_bytes).map(|bytes| bytes / MIB),
     })
@@ -32,7 +34,7 @@ fn next_limit(draft: &Draft<'_>, pod: &Pod) -> Option<u64> {
 
 /// The data may exceed the budget by an eighth.
 fn data_bytes_max(limit_bytes: u64) -> u64 {
-    MemoryPlan::for_limit(Some(limit_bytes)).budget_bytes * 9 / 8
+    memory_budget_bytes(Some(limit_bytes)) * 9 / 8
 }
 
 /// Returns `None` if the data exceeds even the largest budget.

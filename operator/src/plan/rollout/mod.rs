@@ -249,7 +249,7 @@ pub fn change(draft: &mut Draft<'_>) {
             }
         }
     }
-    let mut left = outdated(draft.cluster, draft.observed);
+    let mut left = outdated(draft.cluster, draft.observed, draft.now);
     left.retain(|other| *other != member);
     if !left.is_empty() {
         draft.wait(Waiting::PendingUpdates(left));

@@ -12,6 +12,7 @@ use crate::plan::draft::Draft;
 use crate::plan::init::bootstrap;
 use crate::plan::waiting::Waiting;
 use crate::world::Leader;
+use crate::world::sizes::Resource;
 
 pub struct Joining<'a> {
     pub change: Change<'a>,
@@ -107,7 +108,7 @@ impl<'a> Joining<'a> {
         let mut is_lost = false;
         for new in new {
             is_lost |= draft.is_due_for_replacement(&leader, *new)
-                || is_outside(new) && (is_stuck(draft, *new) || awaits_old_class(draft, *new));
+                || is_outside(new) && (is_stuck(draft, *new) || awaits_old_volume(draft, *new));
         }
         is_lost
     }
@@ -127,13 +128,14 @@ fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
     all
 }
 
-/// Whether a new member's PVC is unbound, and requests a storage class that the spec no longer names.
-fn awaits_old_class(draft: &Draft<'_>, member: MemberId) -> bool {
+/// Whether a new member's PVC is unbound, and requests a storage class or a size that is no longer wanted.
+fn awaits_old_volume(draft: &Draft<'_>, member: MemberId) -> bool {
     let wanted = draft.cluster.spec.storage.class_name.as_deref();
     draft.own_volume(member).is_some_and(|volume| {
         volume.capacity_bytes.is_none()
             && volume.settings.is_some()
-            && volume.requested_class() != wanted
+            && (volume.requested_class() != wanted
+                || volume.requested_bytes > Resource::Storage.wanted(draft.cluster))
     })
 }
 

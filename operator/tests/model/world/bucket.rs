@@ -76,7 +76,11 @@ impl World {
         };
         for member in starts_so(&self.objects) {
             let (is_standby, standby) = (self.is_standby(member), self.standby_report(member));
-            let Some(volume) = self.objects.volume_of(member) else {
+            let Some(volume) = self
+                .objects
+                .volume_of(member)
+                .filter(|_| self.fits_source(member))
+            else {
                 continue;
             };
             let Some(disk) = self.disks.get_mut(&volume.uid).filter(|disk| !disk.stamped) else {

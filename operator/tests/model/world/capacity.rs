@@ -1,7 +1,7 @@
 //! Models the store's budgets and quotas. Members reject a quota for the namespace `wrong`.
 
 use crds::{MemberId, TaskStoreCluster};
-use limits::MemoryPlan;
+use limits::{MemoryPlan, storage_budget_bytes};
 use operator::world::capacity::{AppliedQuotas, Capacity, FullNamespaces, MIB, Usage};
 use operator::world::digest;
 use taskstore_proto::level::{Feature, Level};
@@ -13,6 +13,7 @@ use super::effects::{Outcome, Rejected};
 pub struct Contents {
     pub used_mib: u64,
     pub history_mib: u64,
+    pub payload_mib: u64,
     pub full: Option<FullNamespaces>,
     /// The namespace patterns that have a quota.
     pub quotas: Vec<String>,
@@ -30,14 +31,16 @@ impl World {
             return None;
         }
         let contents = &self.contents;
-        let budgets = self.objects.pods.values();
-        let budgets = budgets.map(|pod| {
-            (
-                MemoryPlan::for_limit(pod.memory_limit).budget_bytes,
-                pod.member,
-            )
-        });
-        let (budget_bytes, member) = budgets.min()?;
+        let voters = &self.raft.config.as_ref()?.voters;
+        let of_memory = |voter: &MemberId| {
+            let limit = self.memory_limit(self.objects.pod_of(*voter)?);
+            Some((MemoryPlan::for_limit(limit).budget_bytes, *voter))
+        };
+        let (budget_bytes, member) = voters.iter().filter_map(of_memory).min()?;
+        let volume_bytes = voters
+            .iter()
+            .filter_map(|voter| self.file_system_bytes(*voter))
+            .min()?;
         let memory = Usage {
             budget_bytes,
             member,
@@ -46,8 +49,8 @@ impl World {
         Some(Box::new(Capacity {
             memory,
             storage: Usage {
-                budget_bytes: 2_048 * MIB,
-                used_bytes: 2 * memory.used_bytes,
+                budget_bytes: storage_budget_bytes(volume_bytes, 1 << 30),
+                used_bytes: memory.used_bytes + contents.payload_mib * MIB,
                 ..memory
             },
             history_bytes: contents.history_mib * MIB,

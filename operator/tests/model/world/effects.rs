@@ -14,6 +14,7 @@ use operator::actions::{
 };
 use operator::observe::objects;
 use operator::resources::placement::Placement;
+use operator::world::sizes::{self, Resource};
 use operator::world::{
     Drift, Lifecycle, Observed, Owner, PodPhase, StartMode, VersionedRef, VolumeState,
 };
@@ -163,7 +164,17 @@ impl World {
                     self.objects.budget = None;
                 }
             }
-            Action::Volume(VolumeAction::Create(member)) => self.create_volume(*member),
+            Action::Volume(VolumeAction::Create(member)) => {
+                self.admit(&seen.0, *member, Resource::Storage)?;
+                self.create_volume(*member);
+            }
+            Action::Volume(VolumeAction::SetMemoryLimit(volume, bytes)) => {
+                return self.set_memory_limit(volume, *bytes);
+            }
+            Action::Pod(PodAction::Resize(pod, memory)) => return self.resize_pod(pod, memory),
+            Action::Pod(PodAction::MarkResized(pod, memory)) => {
+                return self.mark_resized(&seen.0, pod, memory);
+            }
             Action::Volume(VolumeAction::MarkFormatted(VersionedRef {
                 member, version, ..
             })) => {
@@ -233,6 +244,7 @@ impl World {
                 {
                     return Err(Rejected("the volume is another or retired"));
                 }
+                self.admit(&seen.0, *member, Resource::Memory)?;
                 self.create_pod(seen, *member, volume_uid, *start, *is_voter);
             }
             Action::Member(MemberAction::SetFenced { member, fenced }) => {
@@ -634,6 +646,7 @@ impl World {
         };
         assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
         let image = resources::pod::image(cluster, &observed.default_image);
+        let cluster = &*sizes::for_member(cluster, member, observed.volume_of(member));
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);
         let annotations = pod.metadata.annotations.as_ref().expect("rendered");

@@ -120,12 +120,14 @@ impl World {
             let uid = pod.uid.clone();
             let is_kept_off =
                 |node: &str| self.is_kept_off(&uid, node) || !self.is_selected(pod, node);
-            let is_too_big = self.too_big.contains(&pod.uid);
+            let lacks_memory = !self.room.fits(pod.memory_limit);
+            let is_too_big = lacks_memory || self.too_big.contains(&pod.uid);
             let has_no_volume = self.has_missing_class(pod.member);
             let is_any_selected = NODES.iter().any(|(node, _)| self.is_selected(pod, node));
             let why = match bound {
                 _ if has_no_volume => "pod has unbound immediate PersistentVolumeClaims",
                 _ if !is_any_selected => "4 node(s) didn't match Pod's node affinity/selector",
+                _ if lacks_memory => "4 Insufficient memory",
                 _ if is_too_big => "4 Insufficient cpu",
                 Some(_) => "1 node(s) didn't match PersistentVolume's node affinity",
                 None if self.has_affinity => "3 node(s) didn't match pod anti-affinity rules",
@@ -216,7 +218,8 @@ impl World {
         for volume in self.objects.volumes.values_mut() {
             let disk = self.disks.get(&volume.uid);
             // A volume is bound once its first pod has a node.
-            if disk.is_some_and(|disk| disk.node.is_some()) {
+            let is_stuck = self.room.is_expansion_stuck && volume.capacity_bytes.is_some();
+            if disk.is_some_and(|disk| disk.node.is_some()) && !is_stuck {
                 volume.capacity_bytes = Some(volume.requested_bytes);
             }
         }

@@ -6,6 +6,7 @@
 //! change commits at once, and a change of voters in two steps. Every running member of a configuration knows it.
 
 mod access;
+pub mod autoscaling;
 pub mod backups;
 mod bucket;
 mod capacity;
@@ -75,6 +76,7 @@ pub struct World {
     pub bucket: backups::Bucket,
     pub takeover: standby::Takeover,
     pub contents: capacity::Contents,
+    pub room: autoscaling::Room,
     /// Until when the apps of terminating pods keep running.
     pub apps_end_at: Option<Timestamp>,
     /// The bucket's response to a restore, instead of the requested data.
@@ -149,6 +151,7 @@ impl World {
             bucket: backups::Bucket::default(),
             takeover: standby::Takeover::default(),
             contents: capacity::Contents::default(),
+            room: autoscaling::Room::default(),
             apps_end_at: None,
             restore_response: None,
             rendered_budget: None,
@@ -228,6 +231,7 @@ impl World {
                 let report = known.report.as_mut().expect("it reports");
                 report.bundle = bundle;
                 report.capacity = self.capacity_report(*member);
+                self.report_needs(report);
                 report.takeover = self.takeover.row.clone().map(Box::new);
                 report.ownership = self.takeover.ownership.clone().map(Box::new);
             }
@@ -286,7 +290,7 @@ impl World {
     /// Ends the operator, and lets a new process take over.
     pub fn replace_operator(&mut self) {
         self.objects.credentials = Credentials::default();
-        self.objects.responses.rejected_expansion.clear();
+        autoscaling::forget_rejections(&mut self.objects);
         (self.objects.issuer, self.objects.responses.applied_rules) = Default::default();
         (
             self.objects.responses.applied_quotas,
@@ -418,6 +422,7 @@ impl World {
     pub fn run_nodes(&mut self) {
         self.schedule();
         self.grow_volumes();
+        self.resize_pods();
         self.run_pods();
         self.fill_disks();
         self.raft.rewrite(&self.objects, &mut self.disks);
@@ -754,6 +759,9 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
             ),
             None => "no operation".to_owned(),
         });
+    }
+    if old.autoscaling != new.autoscaling {
+        words.push(autoscaling::describe(new));
     }
     if old.membership != new.membership
         && let Some(membership) = &new.membership

@@ -427,6 +427,8 @@ impl Raft {
                 String::new()
             },
             version: "1".into(),
+            low_disk_bytes: None,
+            source_usage: None,
             initialized: disk.known.is_some(),
             damage: disk.damage.clone().unwrap_or_default(),
             raft: disk

@@ -2,7 +2,7 @@
 //! done.
 
 use jiff::Timestamp;
-use operator::actions::{Action, CertificateAction, MemberAction, VolumeAction};
+use operator::actions::{Action, CertificateAction, MemberAction, PodAction, VolumeAction};
 use operator::plan::Plan;
 use operator::world::Credentials;
 
@@ -20,7 +20,7 @@ pub struct LastReconcile {
 fn watched(seen: &View) -> View {
     let mut seen = seen.clone();
     seen.1.credentials = Credentials::default();
-    seen.1.responses.rejected_expansion.clear();
+    super::autoscaling::forget_rejections(&mut seen.1);
     (seen.1.issuer, seen.1.responses.applied_rules) = Default::default();
     seen.1.responses.applied_quotas = None;
     seen.1.backups.in_use.clear();
@@ -35,6 +35,7 @@ fn is_unheard(action: &Action) -> bool {
         action,
         Action::Certificate(CertificateAction::Delete(..))
             | Action::Volume(VolumeAction::Expand(..))
+            | Action::Pod(PodAction::Resize(..))
             | Action::Member(MemberAction::SetAccess { .. } | MemberAction::SetQuotas { .. })
     )
 }

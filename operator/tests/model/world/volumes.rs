@@ -26,7 +26,8 @@ impl World {
             return;
         }
         self.assert_left(member, "a volume is made for it");
-        let mut claim = resources::pvc::build(&cluster, &cluster_id, member);
+        let sized = world::sizes::for_member(&cluster, member, None);
+        let mut claim = resources::pvc::build(&sized, &cluster_id, member);
         let class = &mut claim.spec.as_mut().expect("rendered").storage_class_name;
         class.get_or_insert_with(|| DEFAULT_CLASS.into());
         self.stamp(&mut claim.metadata);

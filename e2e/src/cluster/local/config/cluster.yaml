@@ -59,6 +59,15 @@ parameters: { sized: "true" }
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 ---
+# The same file systems, which cannot grow.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: { name: local-sized-fixed }
+provisioner: taskstore.dev/local
+parameters: { sized: "true" }
+volumeBindingMode: WaitForFirstConsumer
+allowVolumeExpansion: false
+---
 # Volumes are directories that cannot grow.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass

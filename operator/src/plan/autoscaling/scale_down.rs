@@ -1,0 +1,123 @@
+//! Lowers the memory in effect. Members size their buffers at startup, so `rollout` then restarts them.
+
+use crds::autoscaling::ScaleDown;
+use crds::backup::BackupPhase;
+use crds::quantity;
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::sizing::{budget, fits};
+use crate::plan::draft::Draft;
+use crate::plan::loss::round_up;
+use crate::plan::pod_diff::outdated;
+use crate::world::capacity::{Capacity, DataUsage};
+use crate::world::sizes::Resource::Memory;
+
+pub fn plan(draft: &mut Draft<'_>) {
+    forget_last(draft);
+    let Some(capacity) = draft
+        .serving()
+        .and_then(|it| draft.observed.capacity(it.id))
+    else {
+        return;
+    };
+    let cluster = draft.cluster;
+    let (min, current) = (Memory.min(cluster), Memory.current(cluster));
+    let max = Memory.max(cluster).unwrap_or(min);
+    let usage = DataUsage {
+        memory_bytes: capacity.memory.used_bytes,
+        history_bytes: capacity
+            .data_bytes
+            .saturating_sub(capacity.memory.used_bytes),
+        storage_bytes: 0,
+    };
+    if current > max && fits(cluster, Memory, max, usage) {
+        // The user has lowered or removed the maximum.
+        return lower(draft, max);
+    }
+    if let Some(before) = outgrown_from(draft, capacity) {
+        return draft.set_size(Memory, before, None);
+    }
+    // A step that never took effect is given up first.
+    let smaller = Memory
+        .target(cluster)
+        .map_or(min.max(current / 2), |_| current);
+    let is_underused = Memory.max(cluster).is_some()
+        && smaller < Memory.wanted(cluster)
+        && draft.replicas() > 1
+        && capacity.data_bytes <= budget(cluster, Memory, smaller) / 3;
+    let known = draft
+        .recorded
+        .autoscaling
+        .as_ref()
+        .and_then(|it| it.underused_since.clone());
+    let since = is_underused.then(|| known.unwrap_or(Time(round_up(draft.now))));
+    draft.record_autoscaling(|it| it.underused_since.clone_from(&since));
+    let after = cluster
+        .spec
+        .autoscaling
+        .as_ref()
+        .and_then(|it| it.scale_down_after_seconds());
+    if let Some((since, after)) = since.zip(after)
+        && draft.is_due_at(since.0 + SignedDuration::from_secs(after.cast_signed()))
+        && draft.operation().is_none()
+        && outdated(cluster, draft.observed, draft.now).is_empty()
+    {
+        lower(draft, smaller);
+    }
+}
+
+/// Returns the limit to go back to if the data has outgrown a scale-down that no member has made yet. The rolling update
+/// would otherwise wait for the user.
+fn outgrown_from(draft: &Draft<'_>, capacity: &Capacity) -> Option<u64> {
+    let (cluster, current) = (draft.cluster, Memory.current(draft.cluster));
+    let pods = draft
+        .voters()
+        .into_iter()
+        .filter_map(|it| draft.observed.pod_of(it));
+    let before = pods
+        .map(|pod| Some(pod.hashed_memory.as_ref()?.limit_bytes()))
+        .min()??;
+    let is_outgrown =
+        capacity.data_bytes > budget(cluster, Memory, current) && Memory.target(cluster).is_none();
+    (is_outgrown && before > current && before <= Memory.max(cluster)?).then_some(before)
+}
+
+fn lower(draft: &mut Draft<'_>, to_bytes: u64) {
+    let (from_bytes, at) = (Memory.current(draft.cluster), Time(round_up(draft.now)));
+    let has_backups = draft.cluster.spec.backup.is_some();
+    draft.set_size(Memory, to_bytes, None);
+    draft.record_autoscaling(|it| {
+        let earlier = it
+            .scaled_down
+            .as_ref()
+            .and_then(|it| quantity::units(&it.from));
+        let from = quantity::of_bytes(from_bytes.max(earlier.unwrap_or(0)));
+        (it.underused_since, it.scaled_down) =
+            (None, has_backups.then_some(ScaleDown { from, at }));
+    });
+}
+
+/// A restore test starts from the backup before last, so it needs the earlier memory until two were taken.
+fn forget_last(draft: &mut Draft<'_>) {
+    let Some(last) = draft
+        .recorded
+        .autoscaling
+        .as_ref()
+        .and_then(|it| it.scaled_down.as_ref())
+    else {
+        return;
+    };
+    let backups = draft.observed.backups.objects.values().map(|it| &it.status);
+    let later = backups
+        .filter(|it| it.phase == BackupPhase::Completed && it.taken_at.as_ref() > Some(&last.at));
+    let needed = draft
+        .cluster
+        .spec
+        .backup
+        .as_ref()
+        .map_or(0, |it| it.keep.count.min(2));
+    if later.count() >= usize::try_from(needed).unwrap_or(0) {
+        draft.record_autoscaling(|it| it.scaled_down = None);
+    }
+}
