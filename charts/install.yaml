@@ -545,6 +545,41 @@ spec:
                     minLength: 1
                     type: string
                 type: object
+              autoscaling:
+                description: |-
+                  Automatic scaling of memory and volumes, from `resources.limits.memory` and `storage.size` upwards. The operator
+                  never changes the spec: `status.autoscaling` has the sizes in effect. Disabled if unset. Removing it keeps the
+                  memory that the data needs.
+                properties:
+                  maxMemory:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: |-
+                      Highest memory limit of a member, from `resources.limits.memory` up to 16Gi. The memory request grows by as
+                      many bytes as the limit. Memory does not grow without it. Optional. Mutable.
+                    maxLength: 64
+                    minimum: 0
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  maxStorage:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: |-
+                      Largest volume of a member, from `storage.size` up to 100Gi plus three times `storage.logBudget`. Volumes never
+                      shrink. They do not grow without it. Optional. Mutable.
+                    maxLength: 64
+                    minimum: 0
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  scaleDownAfter:
+                    description: |-
+                      How long the data must have been small before a rolling update halves the memory, from 1m to 8760h. A single
+                      member never scales down by itself. Defaults to 24h. Mutable.
+                    maxLength: 18
+                    type: string
+                type: object
               backup:
                 description: |-
                   Backups to object storage. Disabled if unset. Changing the Secrets or the volume of `destination` triggers a
@@ -1057,7 +1092,8 @@ spec:
                 default: {}
                 description: |-
                   Compute resources of each member. Defaults to requests of 100m CPU and 512Mi memory, with no limits. Mutable:
-                  triggers a rolling update, which waits while the data would not fit a lowered memory limit.
+                  triggers a rolling update, which waits while the data would not fit a lowered memory limit. A higher memory
+                  limit is applied in place where Kubernetes allows it.
                 properties:
                   limits:
                     description: Resource limits, at most 16 entries. Optional. Mutable.
@@ -1969,9 +2005,9 @@ spec:
                     - type: string
                     default: 10Gi
                     description: |-
-                      Size of each volume, at least twice `logBudget` plus 512Mi. Defaults to 10Gi. Mutable, but can only grow once
-                      the store is initialized. Volumes are expanded online if the storage class allows it. Otherwise a condition
-                      explains what to do.
+                      Size of each volume, at least twice `logBudget` plus 512Mi. Defaults to 10Gi. Mutable: volumes are expanded
+                      online if the storage class allows it, and otherwise a condition explains what to do. It can be lowered only to
+                      a size that no volume exceeds.
                     maxLength: 64
                     minimum: 0
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
@@ -2119,6 +2155,24 @@ spec:
             - fieldPath: .resources.requests
               message: 'resources.requests: ephemeral-storage must not exceed resources.limits'
               rule: '!has(self.resources.requests.ephemeral__dash__storage) || !has(self.resources.limits) || !has(self.resources.limits.ephemeral__dash__storage) || !isQuantity(string(self.resources.requests.ephemeral__dash__storage)) || !isQuantity(string(self.resources.limits.ephemeral__dash__storage)) || quantity(string(self.resources.requests.ephemeral__dash__storage)).compareTo(quantity(string(self.resources.limits.ephemeral__dash__storage))) <= 0'
+            - fieldPath: .autoscaling.maxMemory
+              message: 'autoscaling.maxMemory must be at least resources.limits.memory, which must be set: it is the minimum'
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.maxMemory) || !isQuantity(string(self.autoscaling.maxMemory)) || (has(self.resources.limits) && has(self.resources.limits.memory) && isQuantity(string(self.resources.limits.memory)) && quantity(string(self.resources.limits.memory)).isGreaterThan(quantity(''0'')) && quantity(string(self.autoscaling.maxMemory)).compareTo(quantity(string(self.resources.limits.memory))) >= 0)'
+            - fieldPath: .autoscaling.maxMemory
+              message: 'autoscaling.maxMemory must be at most 16Gi: more memory adds no capacity'
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.maxMemory) || !isQuantity(string(self.autoscaling.maxMemory)) || quantity(string(self.autoscaling.maxMemory)).compareTo(quantity(''16Gi'')) <= 0'
+            - fieldPath: .autoscaling.maxMemory
+              message: 'autoscaling.maxMemory is not allowed with TASKSTORE_MEMORY_LIMIT in env: members would ignore their new limit'
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.maxMemory) || !has(self.env) || self.env.all(it, it.name != ''TASKSTORE_MEMORY_LIMIT'')'
+            - fieldPath: .autoscaling.maxStorage
+              message: autoscaling.maxStorage must be at least storage.size, which is the minimum and defaults to 10Gi
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.maxStorage) || !isQuantity(string(self.autoscaling.maxStorage)) || !isQuantity(string(self.storage.size)) || quantity(string(self.autoscaling.maxStorage)).compareTo(quantity(string(self.storage.size))) >= 0'
+            - fieldPath: .autoscaling.maxStorage
+              message: 'autoscaling.maxStorage must be at most 100Gi plus three times storage.logBudget, so 103Gi by default: larger volumes add no capacity'
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.maxStorage) || !isQuantity(string(self.autoscaling.maxStorage)) || !isQuantity(string(self.storage.logBudget)) || quantity(string(self.autoscaling.maxStorage)).compareTo(quantity(''100Gi'').add(quantity(string(self.storage.logBudget))).add(quantity(string(self.storage.logBudget))).add(quantity(string(self.storage.logBudget)))) <= 0'
+            - fieldPath: .autoscaling.scaleDownAfter
+              message: 'autoscaling.scaleDownAfter must be a duration from 1m to 8760h, such as 30m or 24h (units: h, m, s)'
+              rule: '!has(self.autoscaling) || !has(self.autoscaling.scaleDownAfter) || (self.autoscaling.scaleDownAfter != '''' && self.autoscaling.scaleDownAfter.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.autoscaling.scaleDownAfter) >= duration(''1m'') && duration(self.autoscaling.scaleDownAfter) <= duration(''8760h''))'
             - fieldPath: .backup.destination.url
               message: backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.backup) || self.backup.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
@@ -2166,6 +2220,116 @@ spec:
               observedGeneration: -1
             description: Observed state of the cluster.
             properties:
+              autoscaling:
+                description: The sizes that autoscaling has chosen. Not set while those of the spec are in effect.
+                properties:
+                  memory:
+                    description: The memory limit of each member.
+                    properties:
+                      current:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The size in effect, which new members get. Not set while that is the size in the spec.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      failure:
+                        description: Set while the operator waits after a larger member could not be had.
+                        properties:
+                          message:
+                            description: Why the last attempt failed.
+                            maxLength: 4096
+                            type: string
+                          retryAt:
+                            description: When the operator tries to replace a member again.
+                            format: date-time
+                            type: string
+                        required:
+                        - message
+                        - retryAt
+                        type: object
+                      since:
+                        description: When `current` or `target` last changed.
+                        format: date-time
+                        type: string
+                      target:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The size that the members are growing to. It takes effect once every voter has it.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  scaledDown:
+                    description: The last scale-down, while a restore test may still replay the log from before it.
+                    properties:
+                      at:
+                        description: When the limit was lowered.
+                        format: date-time
+                        type: string
+                      from:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The memory limit before, which restore tests keep.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - at
+                    - from
+                    type: object
+                  storage:
+                    description: The size of each volume.
+                    properties:
+                      current:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The size in effect, which new members get. Not set while that is the size in the spec.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      failure:
+                        description: Set while the operator waits after a larger member could not be had.
+                        properties:
+                          message:
+                            description: Why the last attempt failed.
+                            maxLength: 4096
+                            type: string
+                          retryAt:
+                            description: When the operator tries to replace a member again.
+                            format: date-time
+                            type: string
+                        required:
+                        - message
+                        - retryAt
+                        type: object
+                      since:
+                        description: When `current` or `target` last changed.
+                        format: date-time
+                        type: string
+                      target:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The size that the members are growing to. It takes effect once every voter has it.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  underusedSince:
+                    description: Since when the data has been small enough for half the memory.
+                    format: date-time
+                    type: string
+                type: object
               backup:
                 description: State of the backups. Set only with `spec.backup`.
                 properties:
@@ -2796,6 +2960,9 @@ spec:
                     description: When the Progressing condition starts to report the operation as overdue. The operation continues.
                     format: date-time
                     type: string
+                  growth:
+                    description: In a migration, true if autoscaling replaces the member with a larger one.
+                    type: boolean
                   id:
                     description: ID of the operation. Member numbers are reserved under it, which makes a retry idempotent.
                     maxLength: 64
@@ -3342,6 +3509,15 @@ spec:
                 required:
                 - availableLevel
                 type: object
+              volumeSize:
+                anyOf:
+                - type: integer
+                - type: string
+                description: The largest size that a member's volume has reached. `spec.storage.size` can be lowered to it.
+                maxLength: 64
+                minimum: 0
+                pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                x-kubernetes-int-or-string: true
             type: object
         required:
         - spec
@@ -3358,8 +3534,8 @@ spec:
           message: spec.tls.secretName must not be a Secret that the operator manages for this cluster; omit it to use the cluster's own CA
           rule: '!has(self.spec.tls) || !has(self.spec.tls.secretName) || !self.spec.tls.secretName.startsWith(self.metadata.name) || !self.spec.tls.secretName.substring(size(self.metadata.name)).matches(''^-(ca|client-tls|[0-9]+-[0-9]+-tls)$'')'
         - fieldPath: .spec.storage.size
-          message: 'storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster'
-          rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0)'
+          message: 'storage.size cannot be decreased below the largest volume (status.volumeSize): to shrink the volumes, restore a backup into a new cluster'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status.volumeSize) && isQuantity(string(oldSelf.status.volumeSize)) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0))'
         - fieldPath: .spec.storage.accessMode
           message: 'storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (self.spec.storage.accessMode == oldSelf.spec.storage.accessMode)'
@@ -4288,6 +4464,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims]
     verbs: [get, list, watch, create, patch, delete]
+  # Memory grows in place.
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
   # Services and the members' ServiceAccount. Garbage collection deletes them, but adopting one requires the delete verb
   # where the API server enforces permissions on ownerReferences.
   - apiGroups: [""]

@@ -18,6 +18,10 @@ use taskstore_api::v1;
 
 /// The first member starts over with more memory and a larger volume, and then watches its predecessor for two minutes.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(10);
+/// A memory limit and its budget.
+type Size = (&'static str, &'static str);
+const INITIAL: Size = ("512Mi", "128Mi");
+const GROWN: Size = ("2Gi", "691Mi");
 
 pub async fn grows_recovers_and_shrinks(test: TestContext) -> Result<()> {
     let mut git = Git::new(&test, 3).await?;
@@ -34,7 +38,7 @@ pub async fn grows_recovers_and_shrinks(test: TestContext) -> Result<()> {
     let start = Instant::now();
     let tasks = growth::produce(&store, 3, &[MEMORY, STORAGE]).await?;
     test.measure_since("autoscaling_backlog_seconds", start);
-    let grown = await_size(&store, "2Gi", READY_TIMEOUT).await?;
+    let grown = await_size(&store, GROWN, READY_TIMEOUT).await?;
     ensure!(
         grown.metadata.generation == generation,
         "the spec was changed"
@@ -43,7 +47,7 @@ pub async fn grows_recovers_and_shrinks(test: TestContext) -> Result<()> {
 
     git.lose_namespace().await?;
     let (store, start) = (git.sync().await?, Instant::now());
-    await_size(&store, "2Gi", RECOVERY_TIMEOUT).await?;
+    await_size(&store, GROWN, RECOVERY_TIMEOUT).await?;
     test.measure_since("autoscaling_recovery_seconds", start);
 
     let drained = drain(growth::queue(&store).await?, tasks).await?;
@@ -52,7 +56,9 @@ pub async fn grows_recovers_and_shrinks(test: TestContext) -> Result<()> {
         "{} of {tasks} tasks came back",
         drained.len()
     );
-    await_size(&store, "1Gi", RECOVERY_TIMEOUT).await.map(drop)
+    await_size(&store, INITIAL, RECOVERY_TIMEOUT)
+        .await
+        .map(drop)
 }
 
 /// A manual increase of memory restarts nothing. A size that no volume has reached can be reverted.
@@ -94,10 +100,14 @@ pub async fn manual_changes(test: TestContext) -> Result<()> {
 }
 
 /// Waits until three members have this memory limit, and checks that none was OOM-killed.
-async fn await_size(store: &Store, limit: &str, timeout: Duration) -> Result<TaskStoreCluster> {
+async fn await_size(
+    store: &Store,
+    (limit, budget): Size,
+    timeout: Duration,
+) -> Result<TaskStoreCluster> {
     let has_size = |cluster: &TaskStoreCluster| {
         let status = json!(cluster.status);
-        status["autoscaling"]["memory"]["current"] == limit
+        status["capacity"]["memory"]["budget"] == budget
             && status["readyReplicas"] == 3
             && has_reason(cluster, ConditionType::Progressing, Reason::Settled)
     };
@@ -127,7 +137,7 @@ async fn await_size(store: &Store, limit: &str, timeout: Duration) -> Result<Tas
 async fn drain(queue: Queue, tasks: u64) -> Result<BTreeSet<u64>> {
     // Completed tasks count as data while they are retained.
     let rules = v1::QueueRules {
-        keep_ms: 1_000,
+        keep_ms: 60_000,
         ..Default::default()
     };
     let (namespace, name) = (queue.namespace.clone(), queue.name.clone());
