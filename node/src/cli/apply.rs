@@ -5,6 +5,7 @@ mod file;
 mod prune;
 mod scalar;
 mod schedule;
+mod sqs;
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -14,6 +15,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use clap::Args;
 use prost::{Message, Name};
+use taskstore_api::v1;
 
 use self::file::{Document, Entries};
 use self::schedule::Schedule;
@@ -41,11 +43,7 @@ pub struct ApplyArgs {
 }
 
 pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
-    let mut desired = read_all(&args.files)?;
-    if args.replace {
-        let queues = desired.queues.iter_mut().flat_map(BTreeMap::values_mut);
-        queues.for_each(QueueSettings::reset_others);
-    }
+    let desired = read_all(&args.files)?;
     let apply = async |store: &Session| apply(store, &args, &desired).await;
     args.common.run(apply).await
 }
@@ -60,6 +58,13 @@ struct Desired {
 
 /// Starts with a dry run, so that an invalid entry anywhere prevents all changes.
 async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::Result<()> {
+    let unmanaged = prune::find(store, desired, !args.replace).await?;
+    for entry in unmanaged.iter().filter(|_| args.prune) {
+        entry
+            .check(store)
+            .await
+            .with_context(|| entry.to_string())?;
+    }
     let phases: &[bool] = match args.dry_run {
         true => &[true],
         false => &[true, false],
@@ -67,12 +72,12 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::
     for dry_run in phases {
         let output = (*dry_run == args.dry_run).then_some(store);
         for (name, settings) in desired.queues.iter().flatten() {
-            let applied = settings.apply(store, name, *dry_run).await;
+            let applied = apply_queue(store, name, settings, args.replace, *dry_run).await;
             let kept = applied
                 .as_ref()
                 .map_or(Vec::new(), |(queue, _)| settings.kept(queue));
             report(&format!("queue {name}"), applied, output)?;
-            if output.is_some() && !kept.is_empty() {
+            if output.is_some() && !args.replace && !kept.is_empty() {
                 eprintln!(
                     "queue {name}: kept {} (use --replace to reset)",
                     kept.join(", ")
@@ -84,7 +89,7 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::
             report(&format!("schedule {name}"), applied, output)?;
         }
     }
-    for unmanaged in prune::find(store, desired, !args.replace).await? {
+    for unmanaged in unmanaged {
         if args.prune && !args.dry_run {
             let removed = unmanaged.remove(store).await;
             removed.with_context(|| unmanaged.to_string())?;
@@ -92,6 +97,24 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::
         unmanaged.report(args.prune);
     }
     Ok(())
+}
+
+async fn apply_queue(
+    store: &Session,
+    name: &str,
+    settings: &QueueSettings,
+    replace: bool,
+    dry_run: bool,
+) -> anyhow::Result<(v1::Queue, Vec<String>)> {
+    if !replace {
+        return settings.apply(store, name, dry_run).await;
+    }
+    let keep: &[&str] = match sqs::is_sqs_queue(store, name).await? {
+        true => &sqs::SETTINGS,
+        false => &[],
+    };
+    let settings = settings.with_defaults(keep);
+    settings.apply(store, name, dry_run).await
 }
 
 /// Prints the changes to `name`, or adds `name` to the error.

@@ -266,6 +266,48 @@ fn apply_with_replace_resets_omitted_settings_and_keeps_manual_pauses() {
 }
 
 #[test]
+fn apply_changes_nothing_if_a_queue_with_tasks_would_lose_its_order() {
+    let store = Store::start();
+    let initial = "queues: {a: {max_length: 5}, m: {ordered: true}, z: {max_length: 5}}";
+    assert_eq!(apply(&store, initial, &[]).err, "");
+    store.done(&["task", "create", "m"]);
+    let before = ["a", "m", "z"].map(|name| queue(&store, name)["rules"].take());
+
+    for file in ["queues: {a: {}, m: {}, z: {}}", "queues: {a: {}}"] {
+        for more in [&[][..], &["--dry-run"]] {
+            let failed = apply(&store, file, &[&["--replace", "--prune"], more].concat());
+            assert!(
+                failed.err.contains("queue m has 1 unfinished tasks"),
+                "{}",
+                failed.err
+            );
+            let after = ["a", "m", "z"].map(|name| queue(&store, name)["rules"].take());
+            assert_eq!(after, before);
+        }
+    }
+}
+
+#[test]
+fn apply_with_replace_keeps_the_settings_of_an_sqs_queue() {
+    let store = Store::start();
+    let create = br#"{"QueueName": "f.fifo", "Attributes": {"FifoQueue": "true"}}"#;
+    let target = ["x-amz-target: AmazonSQS.CreateQueue"];
+    assert_eq!(store.send("POST", "/", &target, create).status, 200);
+    store.done(&["queue", "set", "f.fifo", "--max-concurrency", "5"]);
+
+    let replaced = apply(
+        &store,
+        "queues: {f.fifo: {max_length: 1000}}",
+        &["--replace"],
+    );
+    assert_eq!(
+        replaced.out,
+        "queue f.fifo: max_concurrency 5 -> default\nqueue f.fifo: max_length default -> 1000\n"
+    );
+    assert_eq!(replaced.err, "");
+}
+
+#[test]
 fn workers_are_listed_with_their_tasks() {
     let store = Store::start();
     assert_eq!(store.run(&["workers"]).err, "no running tasks\n");

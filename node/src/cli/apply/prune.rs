@@ -3,10 +3,11 @@
 use std::fmt;
 
 use taskstore_api::{CallError, v1};
-use tonic::Code;
 
 use super::Desired;
+use super::sqs::is_sqs_queue;
 use crate::cli::connection::{PAGE_SIZE, Session};
+use crate::cli::queue::QueueSettings;
 
 pub enum Unmanaged {
     Queue { name: String, resumes: bool },
@@ -51,21 +52,16 @@ pub async fn find(
     Ok(unmanaged)
 }
 
-/// Whether an SQS client created the queue. Its settings implement the SQS attributes, so they must stay.
-async fn is_sqs_queue(store: &Session, queue: &str) -> Result<bool, CallError> {
-    let request = v1::GetRecordsRequest {
-        namespace: store.namespace.clone(),
-        keys: vec![format!("{}{queue}", server::SQS_QUEUE_KEYS)],
-        ..Default::default()
-    };
-    match store.client.get_records(request).await {
-        // Managing queues requires no permission on records.
-        Err(error) if error.code == Code::PermissionDenied => Ok(false),
-        found => Ok(!found?.records.is_empty()),
-    }
-}
-
 impl Unmanaged {
+    /// Fails if the store would reject the removal.
+    pub async fn check(&self, store: &Session) -> anyhow::Result<()> {
+        if let Unmanaged::Queue { name, .. } = self {
+            let reset = QueueSettings::default().with_defaults(&[]);
+            reset.apply(store, name, true).await?;
+        }
+        Ok(())
+    }
+
     /// Resets a queue, or deletes a schedule. Existing tasks remain.
     pub async fn remove(&self, store: &Session) -> Result<(), CallError> {
         let (client, namespace) = (&store.client, store.namespace.clone());

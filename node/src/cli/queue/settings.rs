@@ -2,15 +2,16 @@
 
 use anyhow::anyhow;
 use prost::Name;
-use taskstore_api::v1;
+use taskstore_api::{CallError, v1};
 
 use crate::cli::connection::Session;
 use crate::cli::fields::{Setting, Values, changes, message, settings, values};
+use server::error::Problem;
 use server::handlers::RequestContext;
 use server::handlers::operations::Call;
 use server::protocol;
 use service::clock::now_ms;
-use state::model::Level;
+use state::model::{Level, Rejection};
 
 const PAUSED: &str = "paused";
 
@@ -32,11 +33,12 @@ pub fn current_values(queue: &v1::Queue) -> Values {
 pub struct QueueSettings(pub Values);
 
 impl QueueSettings {
-    /// Adds the default of every other setting, except `paused`.
-    pub fn reset_others(&mut self) {
-        for (key, default) in values(&v1::QueueRules::default()) {
-            self.0.entry(key).or_insert(default);
-        }
+    /// Adds the default of every other setting, except `paused` and the fields in `keep`.
+    pub fn with_defaults(&self, keep: &[&str]) -> QueueSettings {
+        let mut all = values(&v1::QueueRules::default());
+        all.retain(|field, _| !keep.contains(&field.as_str()));
+        all.extend(self.0.clone());
+        QueueSettings(all)
     }
 
     /// Describes the queue's other settings that differ from their defaults.
@@ -78,6 +80,7 @@ impl QueueSettings {
         };
         if dry_run {
             validate(set)?;
+            check_order(&before, &after)?;
             return Ok((after, changes));
         }
         // Pause first and resume last, so that no task starts under a half-applied update.
@@ -93,6 +96,20 @@ impl QueueSettings {
         }
         Ok((after, changes))
     }
+}
+
+/// Rejects a change of `ordered` as the store would, which depends on the queue's tasks.
+fn check_order(before: &v1::Queue, after: &v1::Queue) -> anyhow::Result<()> {
+    let [was_ordered, is_ordered] = [before, after].map(|it| it.rules.is_some_and(|it| it.ordered));
+    let tasks = before.stats.map_or(0, |it| {
+        it.scheduled + it.available + it.running + it.retryable + it.pending
+    });
+    if was_ordered == is_ordered || tasks == 0 {
+        return Ok(());
+    }
+    let queue = state::model::Name::parse(&before.queue)?;
+    let problem = Problem::from(Rejection::QueueInUse { queue, tasks });
+    Err(CallError::from(tonic::Status::from(problem)).into())
 }
 
 /// Validates a request as a member would.
