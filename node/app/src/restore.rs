@@ -84,7 +84,9 @@ async fn restore_and_inspect(
                 false => fill_with_progress(member, volume, successor, request).await,
             }
         };
-        let Err(error) = source_usage::report_during(member, request, fill).await else {
+        // These futures are too large for a thread's stack.
+        let fill = Box::pin(source_usage::report_during(member, request, Box::pin(fill)));
+        let Err(error) = fill.await else {
             break;
         };
         let is_permanent = error.is_final();

@@ -277,7 +277,9 @@ mod tests {
             let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
             let used = words.filter(|word| word.starts_with("taskstore_"));
             let used: Vec<&str> = used
-                .filter(|word| *word != "taskstore_dev_cluster")
+                .filter(|word| {
+                    *word != "taskstore_dev_cluster" && !word.starts_with("taskstore_operator_")
+                })
                 .collect();
             assert!(used.len() >= min, "{file} asks for {} metrics", used.len());
             for name in used {

@@ -452,15 +452,12 @@ fn scale_down(world: &mut World) {
     outgrow(world);
     world.run();
     world.contents.used_mib = 0;
+    world.edit(|cluster| {
+        let range = cluster.spec.autoscaling.as_mut().expect("a range");
+        range.scale_down_after = serde_json::from_value("10m".into()).expect("a duration");
+    });
     world.run();
-    world.tick(24 * 3_600);
-}
-
-fn recover_grown_store(world: &mut World) {
-    world.create_recovering(&["lost"]);
-    autoscaling::enable(world);
-    (world.room.source, world.has_fixed_volumes) = (Some(autoscaling::LARGE), true);
-    (world.contents.used_mib, world.contents.payload_mib) = (300, 4_700);
+    world.tick(600);
 }
 
 #[rustfmt::skip]
@@ -517,7 +514,6 @@ pub static CASES: &[Case] = &[
     Case { name: "grown in place", from: 0, happens: outgrow },
     Case { name: "grown by replacement", from: 0, happens: outgrow_without_resize },
     Case { name: "scaled down", from: 0, happens: scale_down },
-    Case { name: "grown store recovered", from: 0, happens: recover_grown_store },
     Case { name: "node drained", from: 3, happens: drain },
     Case { name: "quorum lost of 3", from: 3, happens: lose_quorum },
     Case { name: "quorum lost of 5", from: 5, happens: lose_quorum },

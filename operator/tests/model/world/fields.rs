@@ -24,6 +24,8 @@ fn given(path: &str) -> Option<Value> {
     };
     let app = |container: Value| json!({"containers": [container]});
     Some(match path {
+        "autoscaling.maxMemory" => json!(["4Gi", "6Gi", 8_589_934_592_u64]),
+        "autoscaling.scaleDownAfter" => json!(["1m", "1h30m", "48h"]),
         "backup.destination.url" => json!(["s3://other/a", "gs://bucket", "s3://third"]),
         "backup.destination.endpoint" => {
             json!(["http://minio:9000", "https://minio:9000", "http://other"])
@@ -76,6 +78,9 @@ fn beside(path: &str) -> Value {
         _ if path.starts_with("backup.destination.volumeClaim") => {
             json!({"backup": {"destination": {"url": "file:///backups"}}})
         }
+        Some("autoscaling") => {
+            json!({"autoscaling": {"maxMemory": "4Gi"}, "resources": {"limits": {"memory": "1Gi"}}})
+        }
         Some("backup") => json!({"backup": {"destination": {"url": "s3://bucket"}}}),
         Some("template") => {
             json!({"template": {"spec": {"containers": [{"name": "app", "image": "app:1"}]}}})
@@ -114,7 +119,7 @@ impl Field {
     pub fn may_change(&self) -> bool {
         let words = self.schema["description"].as_str().unwrap_or_default();
         let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-        let rejected = ["Immutable", "can only grow"];
+        let rejected = ["Immutable", "can only grow", "can be lowered only"];
         !rejected.iter().any(|part| words.contains(part))
     }
 

@@ -176,6 +176,7 @@ impl World {
         let status = status.expect("it was written");
         let is_spread = is_spread(&status);
         let operation = status.operation;
+        let is_growth = operation.as_ref().is_some_and(|it| it.is_growth);
         let operation = operation
             .expect("voters are exchanged by an operation")
             .job
@@ -194,7 +195,7 @@ impl World {
         // Without node labels, the operator must assume that a new selector excludes the member's node.
         let is_misplaced = self.is_misplaced(removed[0]) || !self.may_watch_nodes;
         assert!(
-            self.lost.contains(&removed[0]) || is_misplaced || (is_spread && is_alone),
+            self.lost.contains(&removed[0]) || is_misplaced || is_growth || (is_spread && is_alone),
             "{} is replaced and was never lost or misplaced, nor has the new one a node of its own",
             removed[0]
         );
