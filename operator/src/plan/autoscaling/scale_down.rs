@@ -38,7 +38,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if let Some(before) = outgrown_from(draft, capacity) {
         return draft.set_size(Memory, before, None);
     }
-    // A step that never took effect is given up first.
+    // A pending scale-up is cancelled first.
     let smaller = Memory
         .target(cluster)
         .map_or(min.max(current / 2), |_| current);
