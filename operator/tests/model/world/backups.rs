@@ -47,6 +47,8 @@ pub struct Bucket {
     pub has_access_rules: bool,
     /// Members that ship the log.
     pub shippers: BTreeSet<MemberId>,
+    /// Whether any member has shipped the log.
+    has_log: bool,
     /// How many backups the last request to prune keeps, and which ones it must not delete.
     spared: (usize, BTreeSet<String>),
     written: u64,
@@ -148,7 +150,7 @@ impl World {
                 shipped_to,
             }) => {
                 assert!(
-                    !self.bucket.backups.is_empty() || !self.bucket.shippers.is_empty(),
+                    !self.bucket.backups.is_empty() || self.bucket.has_log,
                     "there is nothing to restore"
                 );
                 let identity = self.cluster.as_ref().and_then(|known| known.status.clone());
@@ -505,6 +507,7 @@ impl World {
                     _ => None,
                 };
                 self.bucket.shippers.insert(order.call.member);
+                self.bucket.has_log = true;
                 let lacks = self.lacks(order.call.member);
                 let problem = match self.bucket.is_down {
                     true => UNRESPONSIVE.to_owned(),

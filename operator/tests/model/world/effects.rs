@@ -186,6 +186,7 @@ impl World {
                 },
                 kept_for,
             )) => {
+                self.abandon_unserved_restore(*member);
                 self.assert_left(*member, "its volume is retired");
                 self.mark_volume(*member, version, VolumeState::Retired)?;
                 let volume = self.volume_entry(*member);
@@ -563,6 +564,20 @@ impl World {
             Ok(())
         } else {
             Err(Rejected("the cluster object moved"))
+        }
+    }
+
+    /// A restored member serves only after its volume is marked as formatted. Until then, the bucket has all its data.
+    fn abandon_unserved_restore(&mut self, member: MemberId) {
+        let is_unserved = self.objects.volume_of(member).is_some_and(|volume| {
+            let disk = self.disks.get(&volume.uid);
+            volume.state == VolumeState::Unformatted
+                && disk.is_some_and(|disk| disk.restore_progress.is_some())
+        });
+        let members = self.raft.config.as_ref().map(|it| it.members());
+        if is_unserved && members == Some([member].into()) {
+            assert_eq!(self.raft.acknowledged, 0, "{member} has served");
+            self.raft.config = None;
         }
     }
 
