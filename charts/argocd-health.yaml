@@ -19,5 +19,6 @@ data:
       return {status = "Progressing", message = ready.message}
     end
     return {status = "Healthy"}
+  resource.customizations.health.taskstore.dev_TaskStoreNamespace: *check
   resource.customizations.health.taskstore.dev_TaskStoreBackup: *check
   resource.customizations.health.taskstore.dev_TaskStoreRestore: *check

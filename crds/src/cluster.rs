@@ -22,6 +22,7 @@ use crate::capacity::{QUOTA_PATTERNS_MAX, Quota};
 use crate::destination::SecretName;
 use crate::env::EnvVar;
 use crate::names::MemberId;
+use crate::namespace::{GRANTS_MAX, Grant};
 use crate::quantity::amounts;
 use crate::service::ClientService;
 use crate::status::TaskStoreClusterStatus;
@@ -164,6 +165,13 @@ pub struct TaskStoreClusterSpec {
     #[schemars(length(max = QUOTA_PATTERNS_MAX))]
     pub quotas: Vec<Quota>,
 
+    /// Store namespaces that a TaskStoreNamespace in another Kubernetes namespace may declare. All others belong to the
+    /// namespace of this cluster. Whoever can edit that object can create tasks through a schedule, regardless of
+    /// `access`. Optional. Mutable: nothing restarts, and removing a grant pauses the object's schedules.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = GRANTS_MAX), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["namespace"]))]
+    pub grants: Vec<Grant>,
+
     /// The Service for clients. Defaults to type ClusterIP.
     #[serde(default)]
     pub service: ClientService,
@@ -274,6 +282,7 @@ impl Default for TaskStoreClusterSpec {
             tls: ClientTls::default(),
             access: None,
             quotas: Vec::new(),
+            grants: Vec::new(),
             service: ClientService::default(),
             resources: Resources::default(),
             autoscaling: None,

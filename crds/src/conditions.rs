@@ -39,7 +39,8 @@ macro_rules! string_enum {
 string_enum! {
     ConditionType {
         /// The store serves reads and writes. Absent while `spec.paused` or `spec.hibernated` is set. A TaskStoreBackup
-        /// is Ready when it can be restored, and a TaskStoreRestore when its cluster is serving.
+        /// is Ready when it can be restored, a TaskStoreRestore when its cluster is serving, and a TaskStoreNamespace when
+        /// it is applied or its store takes no changes.
         Ready,
         /// A quorum of voters is alive and has a leader.
         Quorate,
@@ -301,6 +302,20 @@ string_enum! {
         /// The object adopted a backup that an earlier object of the same name created. No new backup was taken.
         FoundInBucket,
 
+        // Ready of a TaskStoreNamespace, which also uses reasons of its cluster.
+        /// The store has the declared queues and schedules.
+        Applied,
+        /// The store has rejected the items in `status.errors`. They are retried every minute.
+        ItemsRejected,
+        /// The TaskStoreCluster does not exist, or the operator does not watch its namespace.
+        ClusterNotFound,
+        /// The store namespace belongs to another Kubernetes namespace. See `spec.grants` of the cluster.
+        NotGranted,
+        /// The store's image predates TaskStoreNamespace.
+        StoreTooOld,
+        /// A split has given the store namespace to another store.
+        ServedElsewhere,
+
         // AccessReady. SecretMissing and SecretInvalid are listed above.
         /// The access rules are in effect.
         RulesCount,
@@ -535,7 +550,7 @@ pub fn set_kstatus(
     }
 }
 
-/// Sets Ready, Reconciling and Stalled on a TaskStoreBackup or TaskStoreRestore.
+/// Sets Ready, Reconciling and Stalled on any kind but TaskStoreCluster.
 pub fn set_phase(
     conditions: &mut Vec<Condition>,
     kstatus: Kstatus,

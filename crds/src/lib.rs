@@ -1,4 +1,4 @@
-//! The Kubernetes API types: TaskStoreCluster, TaskStoreBackup and TaskStoreRestore.
+//! The Kubernetes API types: TaskStoreCluster, TaskStoreNamespace, TaskStoreBackup and TaskStoreRestore.
 //!
 //! ```text
 //! cluster, backup, restore, status ─┐             ┌─▶ CRDs in charts/taskstore-crds
@@ -25,6 +25,7 @@ pub mod duration;
 pub mod env;
 pub mod job;
 pub mod names;
+pub mod namespace;
 mod operation;
 pub mod predecessor;
 pub mod quantity;
@@ -46,6 +47,7 @@ pub use cluster::{TaskStoreCluster, TaskStoreClusterSpec};
 pub use conditions::{ConditionType, Reason};
 pub use names::MemberId;
 pub use names::{GROUP, VERSION};
+pub use namespace::{TaskStoreNamespace, TaskStoreNamespaceStatus};
 pub use restore::{TaskStoreRestore, TaskStoreRestoreStatus};
 pub use status::TaskStoreClusterStatus;
 pub use validate::{Violation, validate};

@@ -62,6 +62,9 @@ pub mod label {
     /// On a cluster: UID of the TaskStoreRestore that created it.
     pub const RESTORE_UID: &str = "taskstore.dev/restore-uid";
 
+    /// On the CA ConfigMap of a TaskStoreNamespace: its name.
+    pub const NAMESPACE: &str = "taskstore.dev/namespace";
+
     pub const TRUE: &str = "true";
     pub const APP_NAME_VALUE: &str = "taskstore";
     pub const COMPONENT_MEMBER: &str = "member";
@@ -186,6 +189,11 @@ pub fn ca_secret(cluster: &str) -> String {
 /// The ConfigMap with the CA bundle (`ca.crt`) for clients.
 pub fn ca_config_map(cluster: &str) -> String {
     format!("{cluster}-ca")
+}
+
+/// The ConfigMap with the CA beside a TaskStoreNamespace. It does not end in `-ca`, so it is never that of a cluster.
+pub fn ca_bundle(store_namespace: &str) -> String {
+    format!("{store_namespace}-ca-bundle")
 }
 
 /// The Secret with the client port's certificate, unless the spec provides one.

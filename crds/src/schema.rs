@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use crate::backup::TaskStoreBackup;
 use crate::cluster::TaskStoreCluster;
 use crate::conditions::MESSAGE_CHARS_MAX;
+use crate::namespace::TaskStoreNamespace;
 use crate::restore::TaskStoreRestore;
 use crate::schedule::patterns::expand_patterns;
 use crate::validate::{RULES, Scope, restore};
@@ -44,10 +45,11 @@ impl Definition {
     }
 }
 
-pub fn definitions() -> [Definition; 3] {
+pub fn definitions() -> [Definition; 4] {
     let define = |file, crd| Definition { file, crd };
     [
         define("taskstoreclusters.yaml", cluster_crd()),
+        define("taskstorenamespaces.yaml", namespace_crd()),
         define("taskstorebackups.yaml", backup_crd()),
         define("taskstorerestores.yaml", restore_crd()),
     ]
@@ -70,6 +72,22 @@ pub fn cluster_crd() -> Value {
     for list in ["requests", "limits"] {
         resource_list(&mut spec["resources"]["properties"][list]);
     }
+    crd.sort_all_objects();
+    crd
+}
+
+fn namespace_crd() -> Value {
+    let mut crd = adapted::<TaskStoreNamespace>();
+    let (schema, max) = (schema_of(&mut crd), limits::NAME_CHARS_MAX);
+    schema["x-kubernetes-validations"] = json!([{
+        "rule": format!("size(self.metadata.name) <= {max}"),
+        "message": format!("metadata.name is the store namespace, and has at most {max} characters"),
+    }]);
+    schema["properties"]["spec"]["x-kubernetes-validations"] = json!([{
+        "rule": "self.cluster == oldSelf.cluster",
+        "message": "cluster is immutable: recreate the TaskStoreNamespace instead",
+        "fieldPath": ".cluster",
+    }]);
     crd.sort_all_objects();
     crd
 }
@@ -211,8 +229,8 @@ fn limit_integers(node: &mut Map<String, Value>) {
 fn limit_size(node: &mut Map<String, Value>) {
     if node.get("x-kubernetes-int-or-string") == Some(&json!(true)) {
         node.remove("type");
-        node.insert("pattern".into(), json!(QUANTITY_PATTERN));
-        node.insert("minimum".into(), json!(0));
+        node.entry("pattern").or_insert(json!(QUANTITY_PATTERN));
+        node.entry("minimum").or_insert(json!(0));
         node.insert("maxLength".into(), json!(QUANTITY_CHARS_MAX));
         let types = json!([{"type": "integer"}, {"type": "string"}]);
         node.insert("anyOf".into(), types);

@@ -209,7 +209,7 @@ fn no_quantity_is_negative_as_a_string_or_as_a_number() {
     every_node(|path, node| {
         if !node["x-kubernetes-int-or-string"].is_null() {
             quantities += 1;
-            assert_eq!(node["minimum"], 0, "{path}");
+            assert!(node["minimum"].is_u64(), "{path}");
             assert!(node["pattern"].is_string(), "{path}");
         }
     });

@@ -195,6 +195,9 @@ fn examples_are_valid_and_have_no_unknown_fields() {
             let object: TaskStoreRestore = serde_json::from_value(raw.clone()).unwrap();
             assert_eq!(restore::violations(&object.spec, None), [], "{path:?}");
             serde_json::to_value(&object).unwrap()
+        } else if raw["kind"] == "TaskStoreNamespace" {
+            let object: crds::TaskStoreNamespace = serde_json::from_value(raw.clone()).unwrap();
+            serde_json::to_value(&object).unwrap()
         } else {
             let cluster = parse(&raw).unwrap();
             assert_eq!(validate(&cluster, None), [], "{path:?}");

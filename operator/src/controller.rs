@@ -26,7 +26,7 @@ use kube::runtime::controller::{Action as Requeue, Config, Error as ControllerEr
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -42,7 +42,7 @@ use crate::leadership::Role;
 use crate::observe::{Cache, Caches, ClusterObject, Nodes, Packed};
 use crate::reconcile::reconcile;
 use crate::world::{Key, key};
-use crate::{orphans, restores};
+use crate::{namespaces, orphans, restores};
 
 /// Short, because a bootstrap takes about twenty consecutive reconciles.
 const DEBOUNCE: Duration = Duration::from_millis(10);
@@ -50,6 +50,8 @@ const DEBOUNCE: Duration = Duration::from_millis(10);
 const CONCURRENCY: u16 = 16;
 /// A full queue applies backpressure to the watches; nothing is dropped.
 const QUEUE: usize = 4_096;
+/// Queued clusters that the TaskStoreNamespace controller may fall behind by. Then it reconciles all its resources.
+const ANNOUNCED: usize = 256;
 /// Nodes per list request. A Node object is large and little of it is kept, so small pages save memory.
 const NODES_PAGE: u32 = 50;
 /// How long a namespace that cannot be read may delay the readiness of this process.
@@ -62,13 +64,13 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// Reconciles the clusters of these namespaces until `stop`. An empty list means all namespaces.
 pub async fn run(
     ctx: Arc<Context>,
-    namespaces: Vec<String>,
+    watched: Vec<String>,
     triggers: mpsc::Receiver<Key>,
     stop: CancellationToken,
 ) {
-    let scopes = match namespaces.is_empty() {
+    let scopes = match watched.is_empty() {
         true => vec![None],
-        false => namespaces.into_iter().map(Some).collect(),
+        false => watched.into_iter().map(Some).collect(),
     };
     let mut watches = JoinSet::new();
     let mut appliers = JoinSet::new();
@@ -85,10 +87,31 @@ pub async fn run(
     };
     let (mut sets, queues): (Vec<_>, Vec<_>) = scopes.into_iter().map(start).unzip();
     let others = Vec::from_iter(sets.iter().map(|set| set.caches.restores.clone()));
+    let sources = sets.iter().map(|set| namespaces::Source {
+        scope: set.scope.clone(),
+        clusters: set.clusters.clone(),
+        config_maps: set.caches.config_maps.clone(),
+        syncing: set.syncing.clone(),
+    });
+    let all_clusters = Arc::new(namespaces::Clusters(sources.collect()));
+    let queued = broadcast::Sender::new(ANNOUNCED);
     for (at, (set, queue)) in sets.iter_mut().zip(queues).enumerate() {
         set.caches.restores_elsewhere = others.clone();
         set.caches.restores_elsewhere.remove(at);
-        appliers.spawn(run_queue(ctx.clone(), set.clone(), queue, stop.clone()));
+        appliers.spawn(run_queue(
+            ctx.clone(),
+            set.clone(),
+            queue,
+            queued.clone(),
+            stop.clone(),
+        ));
+        appliers.spawn(namespaces::run(
+            ctx.clone(),
+            set.scope.clone(),
+            all_clusters.clone(),
+            queued.subscribe(),
+            stop.clone(),
+        ));
         appliers.spawn(restores::run(ctx.clone(), set.scope.clone(), stop.clone()));
     }
     let clusters = sets.iter().map(|set| set.clusters.clone());
@@ -286,9 +309,12 @@ async fn run_queue(
     ctx: Arc<Context>,
     set: WatchSet,
     mut queue: mpsc::Receiver<Key>,
+    queued: broadcast::Sender<Key>,
     stop: CancellationToken,
 ) {
     let requests = stream::poll_fn(move |cx| queue.poll_recv(cx))
+        // The caches already have the change.
+        .inspect(move |key| _ = queued.send(key.clone()))
         .map(|key| Ok::<_, std::convert::Infallible>(reference(&key)))
         .take_until(stop.cancelled_owned());
     let (store, shared) = (set.clusters.clone(), set.clone());

@@ -1,7 +1,7 @@
 //! Publishes a Kubernetes Event for each notable action and status change.
 
 use crds::status::{BackupStatus, DrillOutcome};
-use crds::{TaskStoreCluster, TaskStoreClusterStatus};
+use crds::{TaskStoreCluster, TaskStoreClusterStatus, TaskStoreNamespace};
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Resource, ResourceExt};
 use tracing::debug;
@@ -38,6 +38,10 @@ impl Events {
         for event in status_events(recorded(cluster).backup.as_ref(), status) {
             self.publish(cluster, event);
         }
+    }
+
+    pub fn applied(&self, to: &TaskStoreNamespace, changes: String) {
+        self.publish(to, build(false, "Applied", changes));
     }
 
     /// Runs in the background, so that it never delays a reconcile.

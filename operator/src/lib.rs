@@ -48,6 +48,7 @@ pub mod first_reports;
 mod fixtures;
 pub mod leadership;
 pub mod metrics;
+pub mod namespaces;
 pub mod observe;
 pub mod orphans;
 pub mod plan;

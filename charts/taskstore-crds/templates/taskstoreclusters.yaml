@@ -550,6 +550,34 @@ spec:
                   type: integer
                 maxItems: 6
                 type: array
+              grants:
+                description: |-
+                  Store namespaces that a TaskStoreNamespace in another Kubernetes namespace may declare. All others belong to the
+                  namespace of this cluster. Whoever can edit that object can create tasks through a schedule, regardless of
+                  `access`. Optional. Mutable: nothing restarts, and removing a grant pauses the object's schedules.
+                items:
+                  properties:
+                    namespace:
+                      description: The store namespace, which is also the name of its TaskStoreNamespace. Required.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    to:
+                      description: The Kubernetes namespace that may declare it. Required.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - namespace
+                  - to
+                  type: object
+                maxItems: 4096
+                type: array
+                x-kubernetes-list-map-keys:
+                - namespace
+                x-kubernetes-list-type: map
               hibernated:
                 default: false
                 description: |-

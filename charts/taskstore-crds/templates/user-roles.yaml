@@ -13,13 +13,13 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [taskstore.dev]
-    resources: [taskstoreclusters, taskstorebackups, taskstorerestores]
+    resources: [taskstoreclusters, taskstorenamespaces, taskstorebackups, taskstorerestores]
     verbs: [get, list, watch, create, update, patch, delete, deletecollection]
   - apiGroups: [taskstore.dev]
     resources: [taskstoreclusters/scale]
     verbs: [get, update, patch]
   - apiGroups: [taskstore.dev]
-    resources: [taskstoreclusters/status, taskstorebackups/status, taskstorerestores/status]
+    resources: [taskstoreclusters/status, taskstorenamespaces/status, taskstorebackups/status, taskstorerestores/status]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,9 +32,9 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [taskstore.dev]
-    resources: [taskstoreclusters, taskstorebackups, taskstorerestores]
+    resources: [taskstoreclusters, taskstorenamespaces, taskstorebackups, taskstorerestores]
     verbs: [get, list, watch]
   - apiGroups: [taskstore.dev]
-    resources: [taskstoreclusters/status, taskstoreclusters/scale, taskstorebackups/status, taskstorerestores/status]
+    resources: [taskstoreclusters/status, taskstoreclusters/scale, taskstorenamespaces/status, taskstorebackups/status, taskstorerestores/status]
     verbs: [get]
 {{- end }}

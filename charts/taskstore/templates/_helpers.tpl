@@ -86,10 +86,10 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 {{- define "taskstore.rules" -}}
 # User-owned objects. The operator updates only their status.
 - apiGroups: [taskstore.dev]
-  resources: [taskstoreclusters, taskstorebackups, taskstorerestores]
+  resources: [taskstoreclusters, taskstorenamespaces, taskstorebackups, taskstorerestores]
   verbs: [get, list, watch]
 - apiGroups: [taskstore.dev]
-  resources: [taskstoreclusters/status, taskstorebackups/status, taskstorerestores/status]
+  resources: [taskstoreclusters/status, taskstorenamespaces/status, taskstorebackups/status, taskstorerestores/status]
   verbs: [update]
 # Restores create clusters, and then give up the ownership of their fields.
 # Schedules create backups, and retention deletes them.

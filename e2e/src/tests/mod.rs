@@ -10,6 +10,7 @@ mod failover;
 mod harness;
 mod lifecycle;
 mod measurements;
+mod namespaces;
 mod operator;
 mod recovery;
 mod registry;

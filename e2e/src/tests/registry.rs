@@ -20,8 +20,10 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "same-manifest-recovers" => backup::gitops::same_manifest_recovers;
         Product LocalCluster "restored-without-data" => backup::gitops::restored_without_data;
         Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
+        Product LocalCluster "namespace-of-a-team" => namespaces::team::cluster_wide;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;
+        Product AnyCluster "namespace-validation" => namespaces::validation::schema;
         Product AnyCluster "create" => lifecycle::create::create;
         Product AnyCluster "pod-killed" => failover::pods::pod_killed;
         Product AnyCluster "leader-pod-deleted" => failover::pods::leader_pod_deleted;
@@ -106,12 +108,15 @@ pub fn all() -> Vec<TestCase> {
         Product LocalNodes "in-place-restore-minority-partitioned" => backup::in_place_partition::minority;
         Product LocalNodes "in-place-restore-quorum-partitioned" => backup::in_place_partition::majority;
         Product LocalNodes "token-key-rotation" => security::token_keys::rotation;
+        Product LocalNodes "namespace-with-roles-only" => namespaces::team::with_roles_only;
+        Product LocalNodes "namespace-crd-missing" => namespaces::operator::crd_missing;
         Product LocalNodes "installed-from-a-release" => release::installed;
         Product LocalNodes "operator-upgraded-and-removed" => operator::resilience::upgraded_and_removed;
 
         Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;
+        Product QuietCluster "thousand-namespaces" => namespaces::operator::a_thousand_idle;
         Product QuietCluster "operator-frozen" => operator::frozen::operator;
 
         Product WholeMachine "kubernetes-lost-and-restored" => backup::restore::kubernetes_lost;

@@ -70,8 +70,12 @@ impl Ports {
             metrics: metrics.clone(),
             refresh: Arc::new(move |metrics: &Metrics| refreshed.set_gauges(metrics)),
         };
+        let dispatcher = Dispatcher::new(member.clone(), metrics.clone())
+            .with_limits(member.pool.clone(), member.buffers.connections)
+            .with_authenticator(authenticator.clone());
         let admin = AdminServer::new(AdminService {
             member: member.clone(),
+            dispatcher: dispatcher.clone(),
         });
         let admin_router = tonic::service::Routes::new(admin).into_axum_router();
         let admin_router = admin::metrics::counted(admin_router, metrics.clone());
@@ -112,9 +116,6 @@ impl Ports {
             security: admin_tls,
             ..plain(ADMIN_CONNECTIONS_MAX)
         };
-        let dispatcher = Dispatcher::new(member.clone(), metrics.clone())
-            .with_limits(member.pool.clone(), member.buffers.connections)
-            .with_authenticator(authenticator.clone());
         let origin_check = match config.client_tls {
             true => OriginCheck::Https,
             false => OriginCheck::Http {

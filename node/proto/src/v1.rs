@@ -1132,6 +1132,99 @@ impl ::prost::Name for Quota {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyNamespaceRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<DeclaredItem>,
+    /// Only checks the items, and reports what would change.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// Who declared the items, for the audit log.
+    #[prost(string, tag = "4")]
+    pub caller: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ApplyNamespaceRequest {
+    const NAME: &'static str = "ApplyNamespaceRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ApplyNamespaceRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ApplyNamespaceRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyNamespaceResponse {
+    /// One for each item, in the same order.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<AppliedItem>,
+}
+impl ::prost::Name for ApplyNamespaceResponse {
+    const NAME: &'static str = "ApplyNamespaceResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ApplyNamespaceResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ApplyNamespaceResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclaredItem {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Settings are YAML, as in a file of `taskstore apply`, so that a member rejects those that it does not know.
+    #[prost(oneof = "declared_item::Desired", tags = "2, 3, 4, 5")]
+    pub desired: ::core::option::Option<declared_item::Desired>,
+}
+/// Nested message and enum types in `DeclaredItem`.
+pub mod declared_item {
+    /// Settings are YAML, as in a file of `taskstore apply`, so that a member rejects those that it does not know.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Desired {
+        /// Omitted settings are reset.
+        #[prost(string, tag = "2")]
+        Queue(::prost::alloc::string::String),
+        #[prost(string, tag = "3")]
+        Schedule(::prost::alloc::string::String),
+        /// Pauses the schedule if it exists.
+        #[prost(bool, tag = "4")]
+        PauseSchedule(bool),
+        #[prost(bool, tag = "5")]
+        DeleteSchedule(bool),
+    }
+}
+impl ::prost::Name for DeclaredItem {
+    const NAME: &'static str = "DeclaredItem";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.DeclaredItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.DeclaredItem".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AppliedItem {
+    /// In words. Empty if the store already matched.
+    #[prost(string, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why the item was rejected.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+impl ::prost::Name for AppliedItem {
+    const NAME: &'static str = "AppliedItem";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.AppliedItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.AppliedItem".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetAccessRequest {
     /// Absent disables authorization.
     #[prost(message, optional, tag = "1")]
@@ -4535,6 +4628,7 @@ pub mod bounds {
     pub const NEW_TASK_PAYLOAD_BYTES_MAX: usize = 1048576;
     pub const NEW_TASK_CONTENT_TYPE_BYTES_MAX: usize = 128;
     pub const NEW_TASK_PRIORITY_MAX: u64 = 9;
+    pub const NEW_TASK_LEASE_MS_MIN: u64 = 100;
     pub const NEW_TASK_LEASE_MS_MAX: u64 = 86400000;
     pub const NEW_TASK_ATTEMPTS_MAX: u64 = 1000;
     pub const NEW_TASK_UNIQUE_KEY_BYTES_MAX: usize = 128;
@@ -4546,9 +4640,11 @@ pub mod bounds {
     pub const CLAIM_TASKS_MAX: u64 = 1000;
     pub const CLAIM_BYTES_MAX: u64 = 3145728;
     pub const CLAIM_WAIT_MS_MAX: u64 = 60000;
+    pub const CLAIM_LEASE_MS_MIN: u64 = 100;
     pub const CLAIM_LEASE_MS_MAX: u64 = 86400000;
     pub const CLAIM_CLAIM_ID_BYTES_MAX: usize = 64;
     pub const CLAIM_WORKER_BYTES_MAX: usize = 64;
+    pub const EXTEND_LEASE_MS_MIN: u64 = 100;
     pub const EXTEND_LEASE_MS_MAX: u64 = 86400000;
     pub const EXTEND_PROGRESS_BYTES_MAX: usize = 4096;
     pub const COMPLETE_RESULT_BYTES_MAX: usize = 65536;
@@ -4576,6 +4672,7 @@ pub mod bounds {
     pub const PUT_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
     pub const DELETE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
     pub const ACQUIRE_RECORD_HOLDER_BYTES_MAX: usize = 128;
+    pub const ACQUIRE_RECORD_LEASE_MS_MIN: u64 = 100;
     pub const ACQUIRE_RECORD_LEASE_MS_MAX: u64 = 86400000;
     pub const ACQUIRE_RECORD_WAIT_MS_MAX: u64 = 60000;
     pub const ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
@@ -4597,6 +4694,7 @@ pub mod bounds {
     pub const PUT_TTL_MS_MAX: u64 = 315360000000;
     pub const ADD_TTL_MS_MAX: u64 = 315360000000;
     pub const ACQUIRE_HOLDER_BYTES_MAX: usize = 128;
+    pub const ACQUIRE_LEASE_MS_MIN: u64 = 100;
     pub const ACQUIRE_LEASE_MS_MAX: u64 = 86400000;
     pub const CHANGES_PREFIX_BYTES_MAX: usize = 512;
     pub const CHANGES_WAIT_MS_MAX: u64 = 60000;

@@ -13,7 +13,6 @@ use crate::error::Problem;
 use crate::json::JsonMessage;
 use service::request::Response;
 use state::commands::Outcome;
-use state::model::Caller;
 
 const TARGET: &str = "audit";
 /// A longer list ends with the number of items left out.
@@ -24,15 +23,13 @@ const DENIALS_PERIOD: Duration = Duration::from_secs(10);
 /// Who sent a request.
 pub struct Sender {
     /// `None` without authorization, or without valid credentials.
-    pub caller: Option<Caller>,
+    pub caller: Option<String>,
     pub address: Option<IpAddr>,
 }
 
 impl Sender {
-    fn name(&self) -> String {
-        self.caller
-            .as_ref()
-            .map_or("anonymous".into(), Caller::to_string)
+    fn name(&self) -> &str {
+        self.caller.as_deref().unwrap_or("anonymous")
     }
 }
 

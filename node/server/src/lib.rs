@@ -10,7 +10,7 @@
 //!
 //! Imports between the modules below run one way, which `cargo verify imports` checks.
 
-pub mod protocol;
+pub use settings::protocol;
 
 pub mod error;
 
@@ -31,10 +31,11 @@ mod sqs;
 
 mod ui;
 
+pub mod apply;
+
 pub mod admin;
 pub mod health;
 mod router;
 
 pub use self::grpc::stream::envelope;
 pub use self::router::router;
-pub use self::sqs::QUEUE_KEYS as SQS_QUEUE_KEYS;

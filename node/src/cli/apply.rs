@@ -1,11 +1,7 @@
 //! `taskstore apply`: applies queue settings and schedules from YAML files.
 
 mod encoding;
-mod file;
 mod prune;
-mod scalar;
-mod schedule;
-mod sqs;
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -14,13 +10,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use prost::{Message, Name};
 use taskstore_api::v1;
 
-use self::file::{Document, Entries};
-use self::schedule::Schedule;
 use super::connection::{ClientOptions, Session};
-use super::queue::QueueSettings;
+use super::declared::print_changes;
+use server::apply::{Desired, Item, Object, Omitted};
+use server::json::values;
+use settings::file::{self, Document, Entries, Queue, Schedule};
+use settings::{Values, queue_settings};
 
 #[derive(Debug, Clone, Args)]
 pub struct ApplyArgs {
@@ -50,88 +47,72 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
 
 /// The queues and schedules of all files, by name.
 #[derive(Default)]
-struct Desired {
+struct Files {
     /// `None` if no document has this section.
-    queues: Option<BTreeMap<String, QueueSettings>>,
+    queues: Option<BTreeMap<String, Queue>>,
     schedules: Option<BTreeMap<String, Schedule>>,
 }
 
-/// Starts with a dry run, so that an invalid entry anywhere prevents all changes.
-async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::Result<()> {
+/// Checks everything first, so that an invalid entry anywhere prevents all changes.
+async fn apply(store: &Session, args: &ApplyArgs, desired: &Files) -> anyhow::Result<()> {
     let unmanaged = prune::find(store, desired, !args.replace).await?;
-    for entry in unmanaged.iter().filter(|_| args.prune) {
-        entry
-            .check(store)
-            .await
-            .with_context(|| entry.to_string())?;
+    for item in unmanaged.iter().filter(|_| args.prune) {
+        item.check(store).await.with_context(|| item.to_string())?;
     }
-    let phases: &[bool] = match args.dry_run {
-        true => &[true],
-        false => &[true, false],
-    };
-    for dry_run in phases {
-        let output = (*dry_run == args.dry_run).then_some(store);
-        for (name, settings) in desired.queues.iter().flatten() {
-            let applied = apply_queue(store, name, settings, args.replace, *dry_run).await;
-            let kept = applied
-                .as_ref()
-                .map_or(Vec::new(), |(queue, _)| settings.kept(queue));
-            report(&format!("queue {name}"), applied, output)?;
-            if output.is_some() && !args.replace && !kept.is_empty() {
-                eprintln!(
-                    "queue {name}: kept {} (use --replace to reset)",
-                    kept.join(", ")
-                );
-            }
-        }
-        for (name, schedule) in desired.schedules.iter().flatten() {
-            let applied = schedule.apply(store, name, *dry_run).await;
-            report(&format!("schedule {name}"), applied, output)?;
+    let items = items(desired, args.replace);
+    for item in items.iter().filter(|_| !args.dry_run) {
+        item.check(store).await.with_context(|| item.to_string())?;
+    }
+    for item in &items {
+        let plan = match args.dry_run {
+            true => item.check(store).await,
+            false => item.apply(store).await,
+        };
+        let plan = plan.with_context(|| item.to_string())?;
+        print_changes(store, item, &plan);
+        if let (Desired::Queue(given, Omitted::Kept), Object::Queue(queue)) =
+            (&item.desired, &plan.object)
+            && let kept @ [_, ..] = &kept(given, queue)[..]
+        {
+            eprintln!("{item}: kept {} (use --replace to reset)", kept.join(", "));
         }
     }
-    for unmanaged in unmanaged {
+    for item in unmanaged {
         if args.prune && !args.dry_run {
-            let removed = unmanaged.remove(store).await;
-            removed.with_context(|| unmanaged.to_string())?;
+            item.apply(store).await.with_context(|| item.to_string())?;
         }
-        unmanaged.report(args.prune);
+        prune::report(&item, args.prune);
     }
     Ok(())
 }
 
-async fn apply_queue(
-    store: &Session,
-    name: &str,
-    settings: &QueueSettings,
-    replace: bool,
-    dry_run: bool,
-) -> anyhow::Result<(v1::Queue, Vec<String>)> {
-    if !replace {
-        return settings.apply(store, name, dry_run).await;
-    }
-    let keep: &[&str] = match sqs::is_sqs_queue(store, name).await? {
-        true => &sqs::SETTINGS,
-        false => &[],
+fn items(files: &Files, replace: bool) -> Vec<Item> {
+    let omitted = match replace {
+        true => Omitted::Reset,
+        false => Omitted::Kept,
     };
-    let settings = settings.with_defaults(keep);
-    settings.apply(store, name, dry_run).await
+    let queues = files.queues.iter().flatten();
+    let queues = queues.map(|(name, it)| (name, Desired::Queue(it.0.clone(), omitted)));
+    let schedules = files.schedules.iter().flatten();
+    let schedules = schedules.map(|(name, it)| (name, Desired::Schedule(it.0.clone())));
+    let item = |(name, desired): (&String, Desired)| Item {
+        name: name.clone(),
+        desired,
+    };
+    queues.chain(schedules).map(item).collect()
 }
 
-/// Prints the changes to `name`, or adds `name` to the error.
-fn report<M: Message + Name>(
-    name: &str,
-    applied: anyhow::Result<(M, Vec<String>)>,
-    output: Option<&Session>,
-) -> anyhow::Result<()> {
-    let (after, changes) = applied.with_context(|| name.to_owned())?;
-    if let Some(store) = output {
-        store.print_changes(name, &after, &changes);
-    }
-    Ok(())
+/// Describes the settings of a queue that are not given and differ from their defaults.
+fn kept(given: &Values, queue: &v1::Queue) -> Vec<String> {
+    let [current, defaults] = [queue.rules, None].map(|rules| values(&rules.unwrap_or_default()));
+    let others = queue_settings().filter(|it| !given.contains_key(it.field.name));
+    let kept = others.filter(|it| it.value(&current) != it.value(&defaults));
+    kept.map(|it| format!("{} {}", it.name(), it.format(it.value(&current))))
+        .collect()
 }
 
-fn read_all(files: &[PathBuf]) -> anyhow::Result<Desired> {
-    let mut desired = Desired::default();
+fn read_all(files: &[PathBuf]) -> anyhow::Result<Files> {
+    let mut desired = Files::default();
     for file in files {
         for document in read(file)? {
             add("queue", document.queues, &mut desired.queues)?;

@@ -109,13 +109,6 @@ impl Session {
     }
 
     /// Prints one line per change, or `after` as JSON.
-    pub fn print_changes<M: Message + Name>(&self, name: &str, after: &M, changes: &[String]) {
-        self.print(after, |_| match changes {
-            [] => println!("{name}: unchanged"),
-            _ => changes.iter().for_each(|it| println!("{name}: {it}")),
-        });
-    }
-
     pub async fn call<Q: Method>(
         &self,
         request: Q,

@@ -16,6 +16,7 @@ pub mod backup;
 pub mod bench;
 mod completions;
 pub mod connection;
+mod declared;
 pub mod dev;
 mod fields;
 pub mod lock;

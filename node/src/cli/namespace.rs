@@ -8,11 +8,11 @@ use serde::Serialize;
 use taskstore_api::{CallError, v1};
 
 use super::connection::{PAGE_SIZE, Session};
-use super::fields::duration;
 use super::output::print_json_or;
 use super::output::table::print_table;
 use super::queue::task_count;
-use app::args::size;
+use settings::duration;
+use settings::size;
 
 const COLUMNS: [&str; 9] = [
     "namespace",

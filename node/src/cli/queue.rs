@@ -2,17 +2,17 @@
 
 mod args;
 mod defaults;
-mod settings;
 
 use anyhow::bail;
 use taskstore_api::{CallError, v1};
 
 pub use self::args::{Action, Selection};
-use self::settings::current_values;
-pub use self::settings::{QueueSettings, queue_settings, validate};
 use super::connection::Session;
-use super::fields::values;
+use super::declared::print_changes;
 use super::output::table::{fields, print_lines};
+use server::apply::{Desired, Item, Omitted, current_values};
+use server::json::values;
+use settings::queue_settings;
 
 const COLUMNS: [&str; 7] = [
     "queue",
@@ -41,9 +41,11 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         }
         Action::Show(it) => store.call(it.message(&store.namespace)?, print).await?,
         Action::Set(set) => {
-            let settings = QueueSettings(set.settings.given);
-            let (after, changes) = settings.apply(store, &set.queue, false).await?;
-            store.print_changes(&format!("queue {}", set.queue), &after, &changes);
+            let item = Item {
+                name: set.queue,
+                desired: Desired::Queue(set.settings.given, Omitted::Kept),
+            };
+            print_changes(store, &item, &item.apply(store).await?);
         }
         Action::Pause(on) => set_paused(store, &on.queues, true).await?,
         Action::Resume(on) => set_paused(store, &on.queues, false).await?,
@@ -145,7 +147,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cli::fields::message;
+    use server::json::message;
 
     /// Deletes a queue whose responses report these task counts in one state. Returns the number of requests.
     async fn delete(state: &str, counts: &[u64]) -> anyhow::Result<usize> {

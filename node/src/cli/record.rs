@@ -12,10 +12,10 @@ pub use self::args::Action;
 use self::args::Put;
 use self::show::{line, print_changes, print_written};
 use super::connection::{ClientArgs, PAGE_SIZE, Session, print_error};
-use super::fields::duration::ms;
 use super::lock::is_transient;
 use super::output;
 use super::task::Payload;
+use settings::duration::ms;
 
 /// Long-poll timeout of a watch.
 const WATCH_MS: u64 = 30_000;

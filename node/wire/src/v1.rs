@@ -529,6 +529,32 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "SetQuotas"));
             self.inner.unary(req, path, codec).await
         }
+        /// Brings queues and schedules of one namespace to a declared state, outside the access rules. All items are checked
+        /// before any is changed. Fails with FAILED_PRECONDITION if the namespace has moved to another store. Idempotent.
+        pub async fn apply_namespace(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ApplyNamespaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ApplyNamespaceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/ApplyNamespace",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "ApplyNamespace"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         pub async fn set_takeover(
@@ -762,6 +788,15 @@ pub mod admin_server {
         > {
             Err(tonic::Status::unimplemented("set_quotas is not implemented"))
         }
+        /// Brings queues and schedules of one namespace to a declared state, outside the access rules. All items are checked
+        /// before any is changed. Fails with FAILED_PRECONDITION if the namespace has moved to another store. Idempotent.
+        async fn apply_namespace(
+            &self,
+            request: tonic::Request<crate::v1::ApplyNamespaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ApplyNamespaceResponse>,
+            tonic::Status,
+        >;
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         async fn set_takeover(
@@ -1613,6 +1648,51 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetQuotasSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/ApplyNamespace" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApplyNamespaceSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<crate::v1::ApplyNamespaceRequest>
+                    for ApplyNamespaceSvc<T> {
+                        type Response = crate::v1::ApplyNamespaceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ApplyNamespaceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::apply_namespace(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ApplyNamespaceSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -285,6 +285,13 @@ impl Admin for SimulatedMember {
         Err(Status::unimplemented("SetQuotas"))
     }
 
+    async fn apply_namespace(
+        &self,
+        _: Request<v1::ApplyNamespaceRequest>,
+    ) -> RpcResult<v1::ApplyNamespaceResponse> {
+        Err(Status::unimplemented("ApplyNamespace"))
+    }
+
     async fn set_takeover(
         &self,
         _: Request<v1::SetTakeoverRequest>,

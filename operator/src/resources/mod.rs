@@ -71,7 +71,7 @@ pub fn annotation_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     Some(meta.annotations.as_ref()?.get(key)?)
 }
 
-fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+pub fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     let copied = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
     copied.into()
 }

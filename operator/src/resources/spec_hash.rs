@@ -23,6 +23,7 @@ const WITHOUT_A_NEW_POD: &[&str] = &[
     "/backup",
     "/featureLevel",
     "/fenced",
+    "/grants",
     "/hibernated",
     "/image",
     "/paused",

@@ -460,6 +460,13 @@ fn scale_down(world: &mut World) {
     world.tick(600);
 }
 
+fn recover_grown_store(world: &mut World) {
+    world.create_recovering(&["lost"]);
+    autoscaling::enable(world);
+    (world.room.source, world.has_fixed_volumes) = (Some(autoscaling::LARGE), true);
+    (world.contents.used_mib, world.contents.payload_mib) = (300, 4_700);
+}
+
 #[rustfmt::skip]
 pub static CASES: &[Case] = &[
     Case { name: "create 1", from: 0, happens: create::<1> },
@@ -514,6 +521,7 @@ pub static CASES: &[Case] = &[
     Case { name: "grown in place", from: 0, happens: outgrow },
     Case { name: "grown by replacement", from: 0, happens: outgrow_without_resize },
     Case { name: "scaled down", from: 0, happens: scale_down },
+    Case { name: "grown store recovered", from: 0, happens: recover_grown_store },
     Case { name: "node drained", from: 3, happens: drain },
     Case { name: "quorum lost of 3", from: 3, happens: lose_quorum },
     Case { name: "quorum lost of 5", from: 5, happens: lose_quorum },
@@ -564,7 +572,9 @@ impl Case {
 pub fn chosen() -> Vec<&'static Case> {
     let only = std::env::var("ONLY").ok();
     let is_chosen = |case: &&Case| only.as_deref().is_none_or(|only| only == case.name);
-    CASES.iter().filter(is_chosen).collect()
+    let chosen: Vec<&Case> = CASES.iter().filter(is_chosen).collect();
+    assert!(!chosen.is_empty(), "no case is named {only:?}");
+    chosen
 }
 
 /// Runs a turn and a reconcile. Returns whether anything changed.

@@ -78,24 +78,36 @@ impl Baseline {
                 (world.shape(), ends.shape())
             }
             // The cache may lack the blank volume that searched the bucket, so another one takes its place.
-            Fault::Stalled(Watch::Volumes) if has_searched(&world) => (world.shape(), ends.shape()),
+            Fault::Stalled(Watch::Volumes) if last_search(&world).is_some() => {
+                (world.shape(), ends.shape())
+            }
             _ => (world.summary(), ends.summary()),
         };
         assert_eq!(ended, expected, "{:#?}", world.waits());
         assert_eq!(templates(&world), templates(ends));
-        let before = world.look();
+        let before = without_search(&world).look();
         for _ in 0..3 {
             world.tick(600);
             let mut effects = Effects::without_faults();
+            let searched_at = last_search(&world);
             turn_and_reconcile(&mut world, &mut effects);
-            assert_eq!(effects.done, 0, "it writes at rest");
+            let searches = usize::from(last_search(&world) != searched_at);
+            assert_eq!(effects.done, searches, "it writes at rest");
         }
-        assert_eq!(world.look(), before, "the world is at rest");
+        assert_eq!(without_search(&world).look(), before, "it is not at rest");
     }
 }
 
-fn has_searched(world: &World) -> bool {
-    world.objects.backups.requests.search.is_some()
+/// A store that restores when it is recreated searches its bucket every few minutes, even at rest.
+fn last_search(world: &World) -> Option<jiff::Timestamp> {
+    let search = world.objects.backups.requests.search.as_ref();
+    search.map(|it| it.sent_at)
+}
+
+fn without_search(world: &World) -> World {
+    let mut world = world.clone();
+    world.objects.backups.requests.search = None;
+    world
 }
 
 /// Whether the cluster waits for its user: to say which volumes belong to it, that a node is gone permanently, or that

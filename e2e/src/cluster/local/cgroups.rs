@@ -58,6 +58,23 @@ pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
     processes_within(&[&format!("pod{uid}")])
 }
 
+/// Returns the sum of the peak resident memory of a pod's processes, in bytes.
+pub fn peak_memory(uid: &str) -> Result<u64> {
+    let peak = |pid: i32| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        let line = status.lines().find_map(|it| it.strip_prefix("VmHWM:"))?;
+        line.trim_end_matches("kB").trim().parse::<u64>().ok()
+    };
+    match pod_processes(uid)?
+        .into_iter()
+        .filter_map(peak)
+        .sum::<u64>()
+    {
+        0 => bail!("pod {uid} has no process on this machine"),
+        kibibytes => Ok(kibibytes << 10),
+    }
+}
+
 /// Returns the processes of the directories that have all these names in their path. The kubelet names a pod's
 /// directory after its UID, and containerd names a container's directory below it after the container's ID.
 fn processes_within(names: &[&str]) -> Result<Vec<i32>> {

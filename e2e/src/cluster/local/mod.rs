@@ -29,7 +29,7 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-pub use cgroups::{kill_container, kill_pod};
+pub use cgroups::{kill_container, kill_pod, peak_memory};
 pub use frozen::Frozen;
 pub use layout::Worker as Node;
 pub use network::{cut, heal};

@@ -20,7 +20,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-const STORE: &str = "store";
+pub const STORE: &str = "store";
 /// A recovery watches its predecessor for two minutes, and then waits for a seal.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 
@@ -97,7 +97,7 @@ impl<'a> Git<'a> {
             .map(drop)
     }
 
-    async fn delete_cluster(&self, cascade: &str) -> Result<()> {
+    pub async fn delete_cluster(&self, cascade: &str) -> Result<()> {
         let delete = [
             "delete",
             "taskstorecluster",
@@ -118,7 +118,7 @@ async fn fill(store: &Store, namespace: &str) -> Result<(Ledger, String)> {
     Ok((ledger, identity.cluster_id))
 }
 
-async fn await_reason(store: &Store, kind: ConditionType, reason: Reason) -> Result<()> {
+pub async fn await_reason(store: &Store, kind: ConditionType, reason: Reason) -> Result<()> {
     let is_reported = |cluster: &TaskStoreCluster| has_reason(cluster, kind, reason);
     store
         .until(reason.as_str(), RECOVERY_TIMEOUT, is_reported)

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 const QUEUE: &str = "mail";
 /// Where clients look for their token.
-const TOKEN_DIR: &str = "/var/run/secrets/taskstore";
+pub const TOKEN_DIR: &str = "/var/run/secrets/taskstore";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub async fn service_accounts(test: TestContext) -> Result<()> {

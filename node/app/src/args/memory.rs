@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::size;
+use settings::size;
 
 /// A smaller number is probably missing its unit.
 const LIMIT_BYTES_MIN: u64 = 64 << 20;

@@ -2,7 +2,6 @@
 
 pub mod memory;
 pub mod restore;
-pub mod size;
 
 use std::net::IpAddr;
 use std::path::PathBuf;

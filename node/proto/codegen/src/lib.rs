@@ -44,7 +44,7 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         ("../wire/src/v1.rs", rs(rust::stubs(&pool)?)),
         ("../clients/rust/src/v1.rs", rs(rust::client(&pool))),
         ("../state/src/validate/v1.rs", rs(limits::checks(&pool))),
-        ("../server/src/protocol/v1.rs", rs(table::code(&pool))),
+        ("../settings/src/protocol/v1.rs", rs(table::code(&pool))),
         (
             "../clients/python/src/taskstore/v1.py",
             py(python::constants(&pool)),

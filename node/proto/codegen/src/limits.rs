@@ -134,7 +134,11 @@ pub fn keywords(field: &FieldDescriptor) -> Vec<(&'static str, u64)> {
 
 pub fn constants(pool: &DescriptorPool) -> String {
     let constant = |Limit { check, max, name }| match check {
-        Check::Number | Check::Range { .. } => format!("    pub const {name}: u64 = {max};\n"),
+        Check::Number => format!("    pub const {name}: u64 = {max};\n"),
+        Check::Range { min } => {
+            let lower = name.replace("_MAX", "_MIN");
+            format!("    pub const {lower}: u64 = {min};\n    pub const {name}: u64 = {max};\n")
+        }
         _ => format!("    pub const {name}: usize = {max};\n"),
     };
     let constants: String = all(pool).map(constant).collect();

@@ -4,6 +4,7 @@
 
 mod backup;
 pub mod metrics;
+mod namespace;
 pub mod tls;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use taskstore_wire::v1::change_membership_request::Change as Requested;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
+use crate::handlers::dispatch::Dispatcher;
 use limits::DRAIN_MS_MAX;
 use member::changes::Changes;
 use member::running::{AdminError, Running};
@@ -35,6 +37,7 @@ type RpcResult<T> = Result<Response<T>, Status>;
 
 pub struct AdminService {
     pub member: Arc<Member>,
+    pub dispatcher: Dispatcher,
 }
 
 #[tonic::async_trait]
@@ -289,6 +292,14 @@ impl Admin for AdminService {
         let set = self.running()?.set_quotas(quotas).await;
         set.map_err(request_status)?;
         Ok(Response::new(v1::SetQuotasResponse {}))
+    }
+
+    async fn apply_namespace(
+        &self,
+        request: Request<v1::ApplyNamespaceRequest>,
+    ) -> RpcResult<v1::ApplyNamespaceResponse> {
+        let items = namespace::apply(&self.dispatcher, request.into_inner()).await?;
+        Ok(Response::new(v1::ApplyNamespaceResponse { items }))
     }
 
     async fn set_takeover(

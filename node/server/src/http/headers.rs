@@ -37,7 +37,7 @@ pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -
             let constraint = "must not be empty or combined with request_id";
             return Err(Problem::field(IDEMPOTENCY_KEY, constraint));
         }
-        field.put(Value::Bytes(key.as_bytes()), encoded);
+        json::put(field, Value::Bytes(key.as_bytes()), encoded);
     }
     let Some(field) = of.field("if_revision") else {
         return Ok(());
@@ -59,7 +59,7 @@ pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -
         let constraint = "must be set only once, as a header or as a parameter";
         return Err(Problem::field("if_revision", constraint));
     }
-    field.put(Value::Number(revision), encoded);
+    json::put(field, Value::Number(revision), encoded);
     Ok(())
 }
 

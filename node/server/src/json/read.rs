@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use super::check_portable;
 use super::malformed::{self, BYTE_ORDER_MARK, replace_lone_surrogates};
 use super::scalar::Scalar;
-use super::wire::Value;
+use super::wire::{Value, put};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use limits::BATCH_ITEMS_MAX;
@@ -42,7 +42,7 @@ pub fn read(
     let inner = object(protocol::at(index), params, json)?;
     let mut out = Vec::with_capacity(inner.len() + 256);
     put_params(schema, params, &mut out);
-    field.put(Value::Bytes(&inner), &mut out);
+    put(field, Value::Bytes(&inner), &mut out);
     Ok(out)
 }
 
@@ -62,7 +62,7 @@ pub fn read_raw(
         ));
     }
     let mut out = read_parameters(schema, params, query)?;
-    field.put(Value::Bytes(body), &mut out);
+    put(field, Value::Bytes(body), &mut out);
     Ok(out)
 }
 
@@ -102,7 +102,7 @@ fn is_in_path(params: &PathParams, field: &Field) -> bool {
 fn put_params(schema: &Message, params: &PathParams, out: &mut Vec<u8>) {
     for (name, value) in params {
         if let Some(field) = schema.field(name) {
-            field.put(Value::Bytes(value.as_bytes()), out);
+            put(field, Value::Bytes(value.as_bytes()), out);
         }
     }
 }
@@ -189,7 +189,7 @@ impl<'de> Visitor<'de> for Object<'_> {
                 return Err(A::Error::custom(format!("missing field `{}`", field.name)));
             }
             if field.name == "content_type" && is_plain && !is_given {
-                field.put(Value::Bytes(b"application/json"), out);
+                put(field, Value::Bytes(b"application/json"), out);
             }
         }
         Ok(())
@@ -274,8 +274,7 @@ impl<'de> DeserializeSeed<'de> for Plain<'_> {
             let (text, _) = text.split_once(" at line ").unwrap_or((&text, ""));
             return Err(D::Error::custom(text));
         }
-        self.field
-            .put(Value::Bytes(json.get().as_bytes()), self.out);
+        put(self.field, Value::Bytes(json.get().as_bytes()), self.out);
         Ok(true)
     }
 }
@@ -334,7 +333,7 @@ impl<'de> DeserializeSeed<'de> for Item<'_> {
             out: &mut inner,
         };
         message.deserialize(from)?;
-        field.put(Value::Bytes(&inner), out);
+        put(field, Value::Bytes(&inner), out);
         Ok(())
     }
 }

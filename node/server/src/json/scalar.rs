@@ -25,7 +25,7 @@ pub struct Scalar<'a> {
 
 impl Scalar<'_> {
     fn put<E>(self, value: Value) -> Result<(), E> {
-        self.field.put(value, self.out);
+        wire::put(self.field, value, self.out);
         Ok(())
     }
 }

@@ -18,7 +18,7 @@ pub fn signed(zigzag: u64) -> i64 {
     (zigzag >> 1) as i64 ^ -((zigzag & 1) as i64)
 }
 
-fn put(number: u32, value: Value, out: &mut Vec<u8>) {
+fn encode(number: u32, value: Value, out: &mut Vec<u8>) {
     match value {
         Value::Number(value) => {
             encode_key(number, WireType::Varint, out);
@@ -32,17 +32,14 @@ fn put(number: u32, value: Value, out: &mut Vec<u8>) {
     }
 }
 
-impl Field {
-    /// Appends a value. A flattened lease field gets a `lease` message of its own, which decoders merge with the
-    /// others.
-    pub fn put(&self, value: Value, out: &mut Vec<u8>) {
-        let Some(outer) = self.within else {
-            return put(self.number, value, out);
-        };
-        let mut inner = Vec::new();
-        put(self.number, value, &mut inner);
-        put(outer, Value::Bytes(&inner), out);
-    }
+/// Appends a value. A flattened lease field gets a `lease` message of its own, which decoders merge with the others.
+pub fn put(field: &Field, value: Value, out: &mut Vec<u8>) {
+    let Some(outer) = field.within else {
+        return encode(field.number, value, out);
+    };
+    let mut inner = Vec::new();
+    encode(field.number, value, &mut inner);
+    encode(outer, Value::Bytes(&inner), out);
 }
 
 /// Returns the values of a field in order, stopping at malformed input.
@@ -108,7 +105,7 @@ mod tests {
         assert_eq!(found, expected);
         let mut again = Vec::new();
         for (number, value) in found {
-            put(number, value, &mut again);
+            encode(number, value, &mut again);
         }
         assert_eq!(v1::Lease::decode(&again[..]), Ok(lease));
         assert_eq!(fields(&written[..4]).count(), 1, "the second is cut off");

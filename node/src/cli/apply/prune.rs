@@ -1,25 +1,14 @@
-//! Finds and removes configured queues and schedules that are not in any file.
+//! Finds configured queues and schedules that are not in any file.
 
-use std::fmt;
+use taskstore_api::v1;
 
-use taskstore_api::{CallError, v1};
-
-use super::Desired;
-use super::sqs::is_sqs_queue;
+use super::Files;
 use crate::cli::connection::{PAGE_SIZE, Session};
-use crate::cli::queue::QueueSettings;
+use server::apply::{Desired, Item, Omitted, Store};
+use settings::{PAUSED, Values};
 
-pub enum Unmanaged {
-    Queue { name: String, resumes: bool },
-    Schedule(String),
-}
-
-/// Skips a section that no document has, because another file may manage it.
-pub async fn find(
-    store: &Session,
-    desired: &Desired,
-    may_resume: bool,
-) -> Result<Vec<Unmanaged>, CallError> {
+/// Returns the items that remove them. Skips a section that no document has, because another file may manage it.
+pub async fn find(store: &Session, desired: &Files, may_resume: bool) -> anyhow::Result<Vec<Item>> {
     let mut unmanaged = Vec::new();
     if let Some(desired) = &desired.queues {
         let mut extra = Vec::new();
@@ -31,8 +20,10 @@ pub async fn find(
         };
         store.client.pages(store.queues(""), read).await?;
         for (name, resumes) in extra {
-            if !is_sqs_queue(store, &name).await? {
-                unmanaged.push(Unmanaged::Queue { name, resumes });
+            if !store.is_sqs_queue(&name).await? {
+                let settings = Values::from_iter(resumes.then(|| (PAUSED.into(), false.into())));
+                let desired = Desired::Queue(settings, Omitted::Reset);
+                unmanaged.push(Item { name, desired });
             }
         }
     }
@@ -45,63 +36,22 @@ pub async fn find(
         let read = |page: v1::ListSchedulesResponse| {
             let names = page.schedules.into_iter().map(|schedule| schedule.name);
             let extra = names.filter(|name| !desired.contains_key(name));
-            unmanaged.extend(extra.map(Unmanaged::Schedule));
+            unmanaged.extend(extra.map(|name| Item {
+                name,
+                desired: Desired::NoSchedule,
+            }));
         };
         store.client.pages(request, read).await?;
     }
     Ok(unmanaged)
 }
 
-impl Unmanaged {
-    /// Fails if the store would reject the removal.
-    pub async fn check(&self, store: &Session) -> anyhow::Result<()> {
-        if let Unmanaged::Queue { name, .. } = self {
-            let reset = QueueSettings::default().with_defaults(&[]);
-            reset.apply(store, name, true).await?;
-        }
-        Ok(())
-    }
-
-    /// Resets a queue, or deletes a schedule. Existing tasks remain.
-    pub async fn remove(&self, store: &Session) -> Result<(), CallError> {
-        let (client, namespace) = (&store.client, store.namespace.clone());
-        match self {
-            Unmanaged::Queue { name, resumes } => {
-                let set = v1::SetQueueRequest {
-                    namespace,
-                    queue: name.clone(),
-                    rules: None,
-                };
-                client.set_queue(set).await?;
-                if *resumes {
-                    store.set_paused(name, false).await?;
-                }
-            }
-            Unmanaged::Schedule(name) => {
-                let name = name.clone();
-                let delete = v1::DeleteScheduleRequest { namespace, name };
-                client.delete_schedule(delete).await?;
-            }
-        }
-        Ok(())
-    }
-
-    pub fn report(&self, is_pruned: bool) {
-        let done = match self {
-            _ if !is_pruned => "not in any file (use --prune to remove it)",
-            Unmanaged::Queue { resumes: true, .. } => "settings reset, and resumed",
-            Unmanaged::Queue { .. } => "settings reset",
-            Unmanaged::Schedule(_) => "deleted",
-        };
-        eprintln!("{self}: {done}");
-    }
-}
-
-impl fmt::Display for Unmanaged {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unmanaged::Queue { name, .. } => write!(f, "queue {name}"),
-            Unmanaged::Schedule(name) => write!(f, "schedule {name}"),
-        }
-    }
+pub fn report(item: &Item, is_pruned: bool) {
+    let done = match &item.desired {
+        _ if !is_pruned => "not in any file (use --prune to remove it)",
+        Desired::Queue(settings, _) if settings.is_empty() => "settings reset",
+        Desired::Queue(..) => "settings reset, and resumed",
+        _ => "deleted",
+    };
+    eprintln!("{item}: {done}");
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use taskstore_api::v1;
 
-use app::args::size;
+use settings::size;
 use state::model::Quotas;
 
 #[derive(Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use anyhow::anyhow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::error::Error;
@@ -10,9 +11,10 @@ use prost::{Message, Name};
 use serde_json::Value;
 use taskstore_api::{Method, v1};
 
-use super::{Setting, Values, duration, message, names};
-use server::json::read_parameters;
+use super::time;
+use server::json::{message, read_parameters};
 use server::protocol::{self, Field, Kind};
+use settings::{Setting, Values, names};
 
 /// Selects the fields of a message that a command exposes.
 pub trait Flags: Clone + Send + Sync + 'static {
@@ -51,7 +53,7 @@ impl<O: Flags> Fields<O> {
         if protocol::message(O::Of::NAME).field("namespace").is_some() {
             values.insert("namespace".to_owned(), namespace.into());
         }
-        message(&values)
+        message(&values).map_err(|problem| anyhow!(problem.detail))
     }
 }
 
@@ -138,7 +140,7 @@ fn documented<O: Flags>(field: &'static Field) -> Arg {
     match field.name {
         "not_before_ms" | "start_by_ms" => argument
             .value_name("TIME")
-            .value_parser(|text: &str| duration::parse_future(text).map(Value::from)),
+            .value_parser(|text: &str| time::parse_future(text).map(Value::from)),
         _ if O::IS_SETTINGS || setting.is_time() || setting.is_size() => argument
             .value_name(setting.value_name())
             .value_parser(move |text: &str| setting.parse(text)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::fields::duration;
+use settings::duration;
 use taskstore_connection::Connection;
 
 const EXIT_CODES: &str = "\

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::signals::Signals;
 use super::{LockArgs, SIGNAL_BASE, descendants, guard};
-use crate::cli::fields::duration;
+use settings::duration;
 
 /// How long a signal waits for a command that is still being started.
 const SPAWN_TIMEOUT: Duration = Duration::from_secs(1);

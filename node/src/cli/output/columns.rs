@@ -7,8 +7,8 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use prost::{Message, Name};
 
 use super::table::{Line, cell, fields, print_table};
-use crate::cli::fields::names::{alias, name};
 use server::protocol::{self, Kind};
+use settings::names::{alias, name};
 
 const ERROR_CHARS_MAX: usize = 200;
 

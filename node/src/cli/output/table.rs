@@ -5,8 +5,9 @@ use prost::{Message, Name};
 use serde_json::Value;
 
 use super::{escaped, time};
-use crate::cli::fields::{Values, names, values};
+use server::json::values;
 use server::protocol::{self, Kind};
+use settings::{Values, names};
 
 /// About 17 years. A larger millisecond value is a timestamp, not a duration.
 const DURATION_MS_MAX: u64 = 1 << 39;

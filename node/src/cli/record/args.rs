@@ -7,8 +7,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::{Records, Write};
 
 use crate::cli::connection::Session;
-use crate::cli::fields::duration;
 use crate::cli::lock;
+use settings::duration;
 
 const PUT_USAGE: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
        taskstore record put [OPTIONS] <KEY> --file <FILE>";

@@ -5,9 +5,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
-use crate::cli::fields::duration::{self, ms};
 use crate::cli::fields::flags::{Fields, Flags, Request};
 use crate::cli::task::Payload;
+use settings::duration::{self, ms};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {

@@ -9,8 +9,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
 use super::filter::Filter;
-use crate::cli::fields::duration;
 use crate::cli::fields::flags::{Fields, Flags, Request};
+use crate::cli::fields::time;
 use crate::cli::output::columns::Columns;
 
 const RETRY_HELP: &str =
@@ -108,7 +108,7 @@ pub struct Targets {
     #[arg(long, conflicts_with = "ids")]
     pub include_unfinished: bool,
     /// Like --before, but never selects an unfinished task.
-    #[arg(long, hide = true, conflicts_with_all = ["ids", "before"], value_parser = duration::parse_past)]
+    #[arg(long, hide = true, conflicts_with_all = ["ids", "before"], value_parser = time::parse_past)]
     pub finished_before: Option<u64>,
     #[arg(long, hide = true, conflicts_with_all = ["ids", "before", "finished_before"])]
     pub finished_before_ms: Option<u64>,

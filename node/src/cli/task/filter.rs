@@ -7,7 +7,7 @@ use clap::builder::{
 use taskstore_api::v1::{self, TaskState};
 
 use super::show::state_name;
-use crate::cli::fields::duration;
+use crate::cli::fields::time;
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Filter options")]
@@ -29,10 +29,10 @@ pub struct Filter {
     /// Only tasks that finished since then: an age such as 24h, or a timestamp such as 2026-01-31T08:00Z. For an
     /// unfinished task, its last failure counts, or else its creation. `cancel` and `delete` spare unfinished tasks
     /// unless you pass --include-unfinished.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse_past)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     since: Option<u64>,
     /// The opposite of --since.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse_past)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     before: Option<u64>,
     /// Only tasks whose last error contains this text, ignoring ASCII case.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]

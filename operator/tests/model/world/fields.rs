@@ -34,6 +34,7 @@ fn given(path: &str) -> Option<Value> {
         "backup.schedule" => json!(["0 3 * * *", "30 2 * * 1", "0 0 1 * *"]),
         "backup.timeZone" => json!(["Europe/Berlin", "Asia/Tokyo", "UTC"]),
         "fenced" => json!([members(&[1]), members(&[2]), members(&[1, 3]), members(&[])]),
+        "grants" => json!([[{"namespace": "a", "to": "b"}], [{"namespace": "a", "to": "c"}], []]),
         "quotas" => json!([
             [{"namespaces": ["*"], "memory": "32Mi"}],
             [{"namespaces": ["a", "b*"], "storage": "1Gi"}],

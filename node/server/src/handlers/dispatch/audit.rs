@@ -15,8 +15,9 @@ impl Dispatcher {
     }
 
     fn sender(&self) -> Sender {
+        let client = || Some(self.caller().ok()??.1.to_string());
         Sender {
-            caller: self.caller().ok().flatten().map(|(_, caller)| caller),
+            caller: self.operator.as_deref().map(str::to_owned).or_else(client),
             address: self.connection.as_ref().map(|it| it.client.address),
         }
     }

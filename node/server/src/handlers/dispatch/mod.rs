@@ -39,6 +39,8 @@ pub struct Dispatcher {
     authenticator: Arc<Authenticator>,
     /// `None` if the store had no access rules when the request arrived.
     credentials: Option<Credentials>,
+    /// Set for calls through the admin port, which the access rules do not apply to. It is the caller in the audit log.
+    operator: Option<Arc<str>>,
     pool: Arc<Pool>,
     connections_max: usize,
     /// `None` for requests that the member makes itself.
@@ -61,6 +63,7 @@ impl Dispatcher {
             metrics,
             authenticator: Arc::default(),
             credentials: None,
+            operator: None,
             pool: Pool::new(buffers.pool_bytes),
             connections_max: buffers.connections,
             connection: None,
@@ -99,6 +102,18 @@ impl Dispatcher {
             connection: None,
             ..self.clone()
         }
+    }
+
+    pub(crate) fn for_operator(&self, caller: &str) -> Dispatcher {
+        Dispatcher {
+            operator: Some(caller.into()),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the latest level while the member is not ready.
+    pub(crate) fn level(&self) -> Level {
+        self.backend.feature_level().unwrap_or(Level::LATEST)
     }
 
     pub fn store_id(&self) -> &str {
@@ -204,6 +219,7 @@ impl Dispatcher {
         let waits_on = self.connection.as_deref().filter(|_| wait_ms > 0);
         let may_write = matches!(request, Request::WriteRecords { .. });
         let rules = self.backend.access_rules();
+        let rules = rules.filter(|_| self.operator.is_none());
         if let (Some(rules), Some(credentials)) = (rules, &self.credentials) {
             let call =
                 self.dispatch_authorized(rules.clone(), credentials, permission, request, deadline);

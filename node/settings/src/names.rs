@@ -1,6 +1,6 @@
-//! The CLI's names for API fields, as used in flags, `apply` files and output.
+//! The documented names of API fields, as used in flags, `apply` files, resources and output.
 
-/// Fields that the CLI names differently from the API, whose names cannot change.
+/// Fields whose documented name differs from their name in the API, which cannot change.
 const RENAMED: [(&str, &str); 17] = [
     ("abandoned_total", "lease_expirations_total"),
     ("abandonments", "lease_expirations"),
@@ -31,6 +31,17 @@ pub fn name(field: &str) -> String {
 pub fn alias(field: &str) -> String {
     let words = field.split('_').filter(|word| *word != "ms");
     words.collect::<Vec<_>>().join("_")
+}
+
+/// Spells a name as in a Kubernetes resource.
+pub fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut camel = words.next().unwrap_or_default().to_owned();
+    for mut letters in words.map(str::chars) {
+        camel.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        camel.extend(letters);
+    }
+    camel
 }
 
 pub fn is_milliseconds(field: &str) -> bool {

@@ -1,40 +1,36 @@
-//! Parses the YAML files of `taskstore apply`. Errors carry the path and position.
+//! Parses the YAML files of `taskstore apply`, and the items of a TaskStoreNamespace. Errors carry the path and
+//! position.
+
+mod scalar;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use prost::Name;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
-use taskstore_api::v1;
 
-use super::scalar::{Nullable, Scalar};
-use super::schedule::Schedule;
-use crate::cli::fields::names::alias;
-use crate::cli::fields::{Setting, Values, settings};
-use crate::cli::queue::{QueueSettings, queue_settings};
-use server::protocol::{self, Kind};
+use self::scalar::{Nullable, Scalar};
+use crate::names::{alias, camel_case};
+use crate::{Setting, Values, queue_settings, schedule_settings};
 
 const MERGE_KEY: &str = "<<";
 /// Minimum Jaro similarity, from 0 to 1, for a "did you mean" suggestion.
 const SIMILARITY_MIN: f64 = 0.7;
 
-/// Fields that come from the command line or the map key, or that apply only to a single task.
-const NOT_IN_FILE: [&str; 5] = ["namespace", "name", "id", "not_before_ms", "parent"];
+/// The settings that a file gives for a queue.
+#[derive(Debug)]
+pub struct Queue(pub Values);
 
-fn settings_of(message: &'static protocol::Message) -> Vec<Setting> {
-    let settings = settings(message);
-    let in_file = settings.filter(|one| !NOT_IN_FILE.contains(&one.field.name));
-    in_file.collect()
-}
+#[derive(Debug)]
+pub struct Schedule(pub Values);
 
 /// One YAML document. Queues and schedules that it omits stay unchanged.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Document<S = Schedule> {
-    pub queues: Option<Entries<QueueSettings>>,
+    pub queues: Option<Entries<Queue>>,
     pub schedules: Option<Entries<S>>,
 }
 
@@ -54,20 +50,30 @@ fn parse<const SEQUENCES: bool>(yaml: &str) -> Result<Vec<Document>, serde_norwa
     documents.collect()
 }
 
+/// Parses the settings of a single queue.
+pub fn read_queue(yaml: &str) -> Result<Values, serde_norway::Error> {
+    serde_norway::from_str(yaml).map(|Queue(values)| values)
+}
+
+/// Parses the settings of a single schedule. Its lists must be sequences.
+pub fn read_schedule(yaml: &str) -> Result<Values, serde_norway::Error> {
+    serde_norway::from_str(yaml).map(|Parsed::<true>(values)| values)
+}
+
 /// The settings of a schedule.
 struct Parsed<const SEQUENCES: bool>(Values);
 
-impl<'de> Deserialize<'de> for QueueSettings {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<QueueSettings, D::Error> {
+impl<'de> Deserialize<'de> for Queue {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Queue, D::Error> {
         let settings = queue_settings().collect();
         let values = Nullable(Fields::<false>(settings)).deserialize(from)?;
-        Ok(QueueSettings(values.unwrap_or_default()))
+        Ok(Queue(values.unwrap_or_default()))
     }
 }
 
 impl<'de, const SEQUENCES: bool> Deserialize<'de> for Parsed<SEQUENCES> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let settings = settings_of(protocol::message(v1::SetScheduleRequest::NAME));
+        let settings = schedule_settings().collect();
         Fields::<SEQUENCES>(settings).deserialize(from).map(Parsed)
     }
 }
@@ -140,11 +146,8 @@ impl<'de, const SEQUENCES: bool> Visitor<'de> for Fields<SEQUENCES> {
                 values.extend(map.next_value_seed(Merged(Self(self.0.clone())))?);
                 continue;
             };
-            let value: Option<Value> = match setting.field.kind {
-                Kind::Message(inner) => {
-                    let inner = Self(settings_of(protocol::at(inner)));
-                    map.next_value_seed(Nullable(inner))?.map(Value::from)
-                }
+            let value: Option<Value> = match setting.nested() {
+                Some(inner) => map.next_value_seed(Nullable(Self(inner)))?.map(Value::from),
                 _ if setting.field.is_list && SEQUENCES => {
                     map.next_value_seed(Nullable(List(setting)))?
                 }
@@ -239,27 +242,17 @@ enum KeyError {
     Unknown { key: String, known: Vec<String> },
 }
 
-/// Returns the documented keys of a setting, each with its API name. A bytes field has a second key for plain JSON.
-fn keys(setting: Setting) -> impl Iterator<Item = (String, &'static str)> {
-    let plain = match &setting.field.kind {
-        Kind::Bytes { plain } => Some((plain.to_string(), *plain)),
-        _ => None,
-    };
-    // An expiry is one fixed time, not a time per tick, so `expires` is not offered for a schedule's task.
-    let name = (setting.field.name != "start_by_ms").then(|| (setting.name(), setting.field.name));
-    name.into_iter().chain(plain)
-}
-
 fn known(settings: &[Setting]) -> Vec<String> {
-    let keys = settings.iter().flat_map(|setting| keys(*setting));
+    let keys = settings.iter().flat_map(|setting| setting.keys());
     keys.map(|(key, _)| key).collect()
 }
 
-/// Returns the setting that a key or its alias refers to, and the API name for its value.
+/// Returns the setting that a key, its camelCase form or its alias refers to, and the API name for its value.
 fn find(key: &str, settings: &[Setting]) -> Result<(Setting, &'static str), KeyError> {
+    let is_key = |(name, _): &(String, &str)| name == key || camel_case(name) == key;
     let found = settings.iter().find_map(|setting| {
         let alias = (alias(setting.field.name), setting.field.name);
-        let (_, api_name) = keys(*setting).chain([alias]).find(|(it, _)| it == key)?;
+        let (_, api_name) = setting.keys().chain([alias]).find(is_key)?;
         Some((*setting, api_name))
     });
     found.ok_or_else(|| {

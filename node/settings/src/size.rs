@@ -33,7 +33,7 @@ pub fn format(bytes: u64) -> String {
 }
 
 /// Uses the largest unit that needs no fraction, so that parsing returns the same value.
-pub fn in_largest_unit(value: u64, units: &[(u64, &str)], base: &str) -> String {
+pub(crate) fn in_largest_unit(value: u64, units: &[(u64, &str)], base: &str) -> String {
     let is_exact = |(size, _): &(u64, &str)| value > 0 && value.is_multiple_of(*size);
     let (size, unit) = units.iter().copied().find(is_exact).unwrap_or((1, base));
     format!("{}{unit}", value / size)

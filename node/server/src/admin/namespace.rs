@@ -1,0 +1,136 @@
+//! Applies the queues and schedules of a TaskStoreNamespace.
+
+use taskstore_wire::v1;
+use taskstore_wire::v1::declared_item::Desired as Declared;
+use tonic::{Code, Status};
+
+use crate::apply::{Desired, Item, Object, Omitted, Plan, Store, Write, sqs_record};
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::dispatch::{Deadline, Dispatcher};
+use crate::handlers::operations::Call;
+use settings::file::{read_queue, read_schedule};
+use settings::in_resource_terms;
+use state::model::Level;
+
+pub async fn apply(
+    dispatcher: &Dispatcher,
+    request: v1::ApplyNamespaceRequest,
+) -> Result<Vec<v1::AppliedItem>, Status> {
+    let store = Namespace {
+        dispatcher: dispatcher.for_operator(&request.caller),
+        name: request.namespace,
+    };
+    let items = Vec::from_iter(request.items.into_iter().map(parse));
+    let mut results = Vec::new();
+    for item in &items {
+        results.push(result(match item {
+            Ok(item) => item.check(&store).await,
+            Err(problem) => Err(problem.clone()),
+        })?);
+    }
+    if request.dry_run || results.iter().any(|it| !it.error.is_empty()) {
+        return Ok(results);
+    }
+    for (item, checked) in items.iter().flatten().zip(&mut results) {
+        if !checked.changes.is_empty() {
+            *checked = result(item.apply(&store).await)?;
+        }
+    }
+    Ok(results)
+}
+
+fn parse(item: v1::DeclaredItem) -> ApiResult<Item> {
+    let desired = match item.desired {
+        Some(Declared::Queue(yaml)) => {
+            read_queue(&yaml).map(|it| Desired::Queue(it, Omitted::Reset))
+        }
+        Some(Declared::Schedule(yaml)) => read_schedule(&yaml).map(Desired::Schedule),
+        Some(Declared::PauseSchedule(_)) => Ok(Desired::PausedSchedule),
+        Some(Declared::DeleteSchedule(_)) => Ok(Desired::NoSchedule),
+        None => return Err(Problem::field("desired", "is required")),
+    };
+    let desired = desired.map_err(|error| {
+        // The position refers to text that the user never sees.
+        let text = error.to_string();
+        let text = text.rsplit_once(" at line ").map_or(&*text, |it| it.0);
+        Problem::new(Reason::InvalidField, text)
+    })?;
+    let name = item.name;
+    Ok(Item { name, desired })
+}
+
+/// Fails for a problem that says nothing about the item.
+fn result(planned: ApiResult<Plan>) -> Result<v1::AppliedItem, Status> {
+    let (changes, error) = match planned {
+        Ok(plan) => (plan.changes, String::new()),
+        Err(problem) => match (problem.reason, problem.reason.code()) {
+            (Reason::WrongIncarnation, _) => {
+                return Err(Status::failed_precondition(problem.detail));
+            }
+            (Reason::Quota, _)
+            | (_, Code::Unavailable | Code::DeadlineExceeded | Code::Internal) => {
+                return Err(Status::unavailable(problem.detail));
+            }
+            _ => (Vec::new(), problem.detail),
+        },
+    };
+    Ok(v1::AppliedItem {
+        changes: changes.iter().map(|it| in_resource_terms(it)).collect(),
+        error: in_resource_terms(&error),
+    })
+}
+
+struct Namespace {
+    dispatcher: Dispatcher,
+    name: String,
+}
+
+impl Namespace {
+    async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Response> {
+        let called = self.dispatcher.call(request, &[], Deadline::new(None));
+        Ok(called.await?.0)
+    }
+}
+
+impl Store for Namespace {
+    type Error = Problem;
+
+    fn error(problem: Problem) -> Problem {
+        problem
+    }
+
+    fn namespace(&self) -> String {
+        self.name.clone()
+    }
+
+    fn level(&self) -> Level {
+        self.dispatcher.level()
+    }
+
+    async fn queue(&self, name: &str) -> ApiResult<v1::Queue> {
+        let (namespace, queue) = (self.namespace(), name.to_owned());
+        self.call(v1::GetQueueRequest { namespace, queue }).await
+    }
+
+    async fn is_sqs_queue(&self, name: &str) -> ApiResult<bool> {
+        Ok(!self.call(sqs_record(self, name)).await?.records.is_empty())
+    }
+
+    async fn schedule(&self, name: &str) -> ApiResult<Option<v1::Schedule>> {
+        let (namespace, name) = (self.namespace(), name.to_owned());
+        match self.call(v1::GetScheduleRequest { namespace, name }).await {
+            Err(problem) if problem.reason == Reason::ScheduleNotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    async fn write(&self, write: Write) -> ApiResult<Object> {
+        match write {
+            Write::SetQueue(it) => self.call(it).await.map(Object::Queue),
+            Write::PauseQueue(it) => self.call(it).await.map(Object::Queue),
+            Write::ResumeQueue(it) => self.call(it).await.map(Object::Queue),
+            Write::SetSchedule(it) => self.call(it).await.map(Object::Schedule),
+            Write::DeleteSchedule(it) => self.call(it).await.map(|_| Object::None),
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! API fields as users write them: `keep_ms: 172800000` in the HTTP API is `retention: 2d` here.
+//!
+//! ```text
+//!                         ┌▶ CLI flags and output
+//! protocol ─▶ Setting ────┼▶ file: the YAML of `taskstore apply`
+//!                         └▶ the schema of TaskStoreNamespace
+//! ```
+//!
+//! Everything derives from the `.proto` files, so a new field needs no code here.
+
+pub mod duration;
+pub mod file;
+pub mod names;
+pub mod protocol;
+mod setting;
+pub mod size;
+
+pub use self::setting::{
+    CRON_MACROS, InvalidValue, PAUSED, Setting, Values, changes, in_resource_terms, queue_settings,
+    schedule_settings, settings,
+};

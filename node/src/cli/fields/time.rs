@@ -1,0 +1,43 @@
+//! Parses absolute times, and times relative to now.
+
+use jiff::{Span, Timestamp, Zoned};
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("must be a duration such as 24h, or a timestamp such as 2026-01-31T08:00Z")]
+pub struct InvalidTime;
+
+/// Parses a timestamp, or a duration before now, as Unix milliseconds.
+pub fn parse_past(text: &str) -> Result<u64, InvalidTime> {
+    parse_time(text, Span::negate)
+}
+
+/// Parses a timestamp, or a duration after now, as Unix milliseconds.
+pub fn parse_future(text: &str) -> Result<u64, InvalidTime> {
+    parse_time(text, |span| span)
+}
+
+fn parse_time(text: &str, direction: fn(Span) -> Span) -> Result<u64, InvalidTime> {
+    let relative = || {
+        let span = direction(text.parse().ok()?);
+        Some(Zoned::now().checked_add(span).ok()?.timestamp())
+    };
+    let time = text.parse::<Timestamp>().ok().or_else(relative);
+    let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    ms.ok_or(InvalidTime)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_absolute_or_relative_to_now() {
+        let now = || Timestamp::now().as_millisecond() as u64;
+        let before = now();
+        let (past, future) = (parse_past("1h").unwrap(), parse_future("1h").unwrap());
+        let now = before..=now();
+        assert!(now.contains(&(past + 3_600_000)) && now.contains(&(future - 3_600_000)));
+        assert_eq!(parse_future("1970-01-01T00:01Z"), Ok(60_000));
+        assert_eq!(parse_future("60000"), Err(InvalidTime));
+    }
+}

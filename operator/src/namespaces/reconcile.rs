@@ -1,0 +1,192 @@
+//! One reconcile of a TaskStoreNamespace.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crds::namespace::ItemError;
+use crds::{MemberId, Reason, TaskStoreNamespace, TaskStoreNamespaceStatus};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt;
+use kube::runtime::controller::Action as Requeue;
+use kube::runtime::reflector::Store;
+use taskstore_wire::v1;
+use tonic::Code;
+
+use super::ca::{self, Secrets};
+use super::clusters::Clusters;
+use super::decide::{Decision, cluster_of, decide, not_granted};
+use super::inventory::{self, Goal};
+use super::status::{State, report};
+use crate::clients::calls::with_timeout;
+use crate::clients::objects::Namespace;
+use crate::clock;
+use crate::context::Context;
+use crate::error::Result;
+
+/// How often drift is corrected, at the latest.
+const INTERVAL: Duration = Duration::from_mins(1);
+/// While the store or the caches are unavailable.
+const RETRY: Duration = Duration::from_secs(3);
+/// Enough for the largest spec, whose items are applied one by one.
+const CALL_TIMEOUT: Duration = Duration::from_mins(1);
+
+pub struct Shared {
+    pub ctx: Arc<Context>,
+    pub clusters: Arc<Clusters>,
+    /// The CA ConfigMaps of the resources.
+    pub bundles: Store<ConfigMap>,
+    pub secrets: Secrets,
+}
+
+pub async fn reconcile(resource: Arc<TaskStoreNamespace>, shared: Arc<Shared>) -> Result<Requeue> {
+    let (ctx, key) = (&*shared.ctx, cluster_of(&resource));
+    if !ctx.leads() || resource.metadata.deletion_timestamp.is_some() {
+        return Ok(Requeue::await_change());
+    }
+    if !shared.clusters.is_synced(&key) {
+        return Ok(Requeue::requeue(RETRY));
+    }
+    let cluster = shared.clusters.cached(&key);
+    let mut pass = Pass {
+        ctx,
+        status: resource.status.clone().unwrap_or_default(),
+        resource: Arc::unwrap_or_clone(resource),
+    };
+    let mut ca_problem = None;
+    let owned = cluster.as_ref().filter(|it| it.is_owned_by(&pass.resource));
+    if let Some(ca) = owned.and_then(|it| it.ca.as_ref()) {
+        let api = Namespace::of(&ctx.client, &pass.resource);
+        match ca::publish(api, &pass.resource, ca, &shared.bundles, &shared.secrets).await {
+            Ok(name) => pass.status.ca_config_map = name,
+            Err(error) => match error.reason() {
+                Some(reason) => ca_problem = Some((reason, error.to_string())),
+                None => return Err(error),
+            },
+        }
+    }
+    let (state, goal) = match decide(&pass.resource, cluster.as_deref()) {
+        Decision::Report(state) => (state, None),
+        Decision::Send(goal, leader) => (pass.pursue(&goal, leader).await?, Some(goal)),
+    };
+    let wait = match state {
+        State::Unavailable(_) => RETRY,
+        // The jitter spreads the resources of one cluster.
+        _ => INTERVAL.mul_f64(1.0 - fastrand::f64() / 4.0),
+    };
+    let state = match goal {
+        Some(Goal::Pause) => not_granted(&pass.resource),
+        _ => state,
+    };
+    let generation = pass.resource.metadata.generation;
+    report(
+        &mut pass.status,
+        state,
+        ca_problem,
+        generation,
+        clock::now(),
+    );
+    pass.save().await?;
+    Ok(Requeue::requeue(wait))
+}
+
+struct Pass<'a> {
+    ctx: &'a Context,
+    /// As the API server has it.
+    resource: TaskStoreNamespace,
+    status: TaskStoreNamespaceStatus,
+}
+
+impl Pass<'_> {
+    async fn pursue(&mut self, goal: &Goal, leader: Option<MemberId>) -> Result<State> {
+        let items = inventory::items(&self.resource.spec, &self.status, goal);
+        let checked = match self.send(leader, &items, true).await {
+            Ok(checked) => checked,
+            Err(state) => return Ok(state),
+        };
+        let changing = items
+            .iter()
+            .zip(&checked)
+            .filter(|(_, it)| !it.changes.is_empty());
+        let changing = Vec::from_iter(changing.map(|(item, _)| item.name.as_str()));
+        if !changing.is_empty() {
+            inventory::begin(&self.resource.spec, &mut self.status, goal, &changing);
+            self.save().await?;
+            if let Err(state) = self.send(leader, &items, false).await {
+                return Ok(state);
+            }
+        }
+        inventory::finish(&self.resource.spec, &mut self.status, goal);
+        Ok(State::Applied)
+    }
+
+    /// Fails unless the store accepts every item.
+    async fn send(
+        &self,
+        leader: Option<MemberId>,
+        items: &[v1::DeclaredItem],
+        dry_run: bool,
+    ) -> Result<Vec<v1::AppliedItem>, State> {
+        let (key, name) = (cluster_of(&self.resource), self.resource.name_any());
+        let store = format!("TaskStoreCluster {}/{}", key.0, key.1);
+        let unavailable = || State::Unavailable(format!("waiting for the leader of {store}"));
+        let client = leader.and_then(|it| self.ctx.members.client(&key, it));
+        let mut client = client.ok_or_else(unavailable)?;
+        let request = v1::ApplyNamespaceRequest {
+            caller: format!(
+                "TaskStoreNamespace {}/{name}",
+                self.resource.namespace().unwrap_or_default()
+            ),
+            namespace: name,
+            items: items.to_vec(),
+            dry_run,
+        };
+        let sent = with_timeout(CALL_TIMEOUT, client.apply_namespace(request)).await;
+        let results = sent.map_err(|status| match status.code() {
+            Code::Unimplemented => State::Waiting(
+                Reason::StoreTooOld,
+                format!("the image of {store} is too old for this resource"),
+            ),
+            Code::FailedPrecondition => {
+                State::Suspended(Reason::ServedElsewhere, status.message().to_owned())
+            }
+            _ => unavailable(),
+        });
+        let results = results?.into_inner().items;
+        let (mut errors, mut changes) = (Vec::new(), Vec::new());
+        for (item, result) in items.iter().zip(&results) {
+            let (kind, name, message) = (
+                inventory::kind(item),
+                item.name.clone(),
+                result.error.clone(),
+            );
+            if !result.changes.is_empty() {
+                changes.push(format!("{kind} {name}: {}", result.changes.join(", ")));
+            }
+            if !message.is_empty() {
+                errors.push(ItemError {
+                    kind,
+                    name,
+                    message,
+                });
+            }
+        }
+        if !errors.is_empty() {
+            return Err(State::Rejected(errors));
+        }
+        if !dry_run && !changes.is_empty() {
+            self.ctx.events.applied(&self.resource, changes.join("; "));
+        }
+        Ok(results)
+    }
+
+    /// Writes the status if it differs. Fails if the resource has changed.
+    async fn save(&mut self) -> Result {
+        if self.resource.status.as_ref() != Some(&self.status) {
+            self.resource.status = Some(self.status.clone());
+            let api = Namespace::of(&self.ctx.client, &self.resource);
+            let replaced = api.replace_status("update TaskStoreNamespace status", &self.resource);
+            self.resource.metadata.resource_version = replaced.await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! Computes the conditions and errors of a resource.
+
+use crds::conditions::{self, Kstatus, set_phase};
+use crds::namespace::{ERRORS_MAX, ItemError};
+use crds::{ConditionType, Reason, TaskStoreNamespaceStatus};
+use jiff::Timestamp;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum State {
+    Applied,
+    /// The store takes no changes, and that is intended.
+    Suspended(Reason, String),
+    Waiting(Reason, String),
+    /// The store did not respond, which says nothing about the items.
+    Unavailable(String),
+    Rejected(Vec<ItemError>),
+}
+
+/// `ca_problem` is why the CA could not be published. It is reported if there is nothing else to report.
+pub fn report(
+    status: &mut TaskStoreNamespaceStatus,
+    state: State,
+    ca_problem: Option<(Reason, String)>,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    // Otherwise a failover would rewrite every resource twice.
+    if matches!(state, State::Unavailable(_)) && has_verdict(status, generation) {
+        return;
+    }
+    status.errors.clear();
+    let (kstatus, reason, message) = match (state, ca_problem) {
+        (State::Rejected(mut errors), _) => {
+            let message = summary(&errors);
+            errors.truncate(ERRORS_MAX);
+            status.errors = errors;
+            (Kstatus::Stalled, Reason::ItemsRejected, message)
+        }
+        (State::Waiting(reason, message), _) => (Kstatus::InProgress, reason, message),
+        (State::Unavailable(message), _) => {
+            (Kstatus::InProgress, Reason::WaitingForLeader, message)
+        }
+        (_, Some((reason, message))) => match reason.needs_intervention() {
+            true => (Kstatus::Stalled, reason, message),
+            false => (Kstatus::InProgress, reason, message),
+        },
+        (State::Suspended(reason, message), None) => (Kstatus::Current, reason, message),
+        (State::Applied, None) => {
+            let message = "the store has the declared queues and schedules";
+            (Kstatus::Current, Reason::Applied, message.to_owned())
+        }
+    };
+    status.observed_generation = generation;
+    let now = crds::time::whole_seconds(now.as_millisecond());
+    set_phase(
+        &mut status.conditions,
+        kstatus,
+        reason,
+        &message,
+        generation,
+        &now,
+    );
+}
+
+/// Whether the store has already judged this spec.
+fn has_verdict(status: &TaskStoreNamespaceStatus, generation: Option<i64>) -> bool {
+    let ready = conditions::get(&status.conditions, ConditionType::Ready);
+    let reason = ready.and_then(|it| Reason::parse(&it.reason));
+    status.observed_generation == generation
+        && matches!(
+            reason,
+            Some(Reason::Applied | Reason::ItemsRejected | Reason::ServedElsewhere)
+        )
+}
+
+fn summary(errors: &[ItemError]) -> String {
+    let first = errors
+        .first()
+        .map(|it| format!("{} {}: {}", it.kind, it.name, it.message));
+    match (first.unwrap_or_default(), errors.len().saturating_sub(1)) {
+        (first, 0) => first,
+        (first, more) => format!("{first} (and {more} more: see status.errors)"),
+    }
+}
