@@ -7,6 +7,7 @@ use crate::release::images;
 use crate::tests::TestContext;
 use crate::tests::backup::gitops::{Git, STORE, await_reason as await_cluster};
 use crate::tests::backup::restore::await_shipped;
+use crate::tests::recovery::quorum_loss::HELD_NAMESPACE;
 use crate::tests::security::ca_rotation::containers;
 use crate::tests::security::rbac::{TOKEN_DIR, audience, token_file};
 use anyhow::{Context, Result, ensure};
@@ -62,7 +63,8 @@ async fn scenario(test: &TestContext, team: &TestContext, neighbour: &TestContex
     let mut git = Git::new(test, 3).await?;
     let callers = json!([{"serviceAccount": "default"}, {"serviceAccount": "default", "namespace": team.namespace}]);
     let may = ["Create", "Read", "Manage"];
-    git.spec["access"] = json!({"rules": [{"to": callers, "may": may, "namespaces": ["*"]}]});
+    git.spec["access"] =
+        json!({"rules": [{"to": callers, "may": may, "namespaces": [NAME, HELD_NAMESPACE]}]});
     let first = json!({
         "cluster": {"name": STORE, "namespace": test.namespace},
         "queues": {"invoices": {"maxConcurrency": 10, "retention": "2d"}},
