@@ -33,18 +33,20 @@ fn sample(fields: &[Field], is_set: fn(&Field) -> bool) -> Vec<u8> {
     let mut out = Vec::new();
     for field in fields.iter().filter(|field| is_set(field)) {
         match field.kind {
-            Kind::Text | Kind::Bytes { .. } => field.put(Value::Bytes(b"a"), &mut out),
+            Kind::Text | Kind::Bytes { .. } => {
+                server::json::put(field, Value::Bytes(b"a"), &mut out)
+            }
             Kind::Message(index) => {
                 let inner = protocol::at(index);
                 let per_item = if inner.is_choice { 1 } else { usize::MAX };
                 for fields in inner.fields.chunks(per_item) {
-                    field.put(Value::Bytes(&sample(fields, is_set)), &mut out);
+                    server::json::put(field, Value::Bytes(&sample(fields, is_set)), &mut out);
                 }
             }
             Kind::Number { .. } if field.name.contains("_ms") => {
-                field.put(Value::Number(1_000), &mut out)
+                server::json::put(field, Value::Number(1_000), &mut out)
             }
-            _ => field.put(Value::Number(1), &mut out),
+            _ => server::json::put(field, Value::Number(1), &mut out),
         }
     }
     out
