@@ -85,7 +85,7 @@ impl Baseline {
         };
         assert_eq!(ended, expected, "{:#?}", world.waits());
         assert_eq!(templates(&world), templates(ends));
-        let before = without_search(&world).look();
+        let (before, first_search) = (world.look(), last_search(&world));
         for _ in 0..3 {
             world.tick(600);
             let mut effects = Effects::without_faults();
@@ -94,7 +94,10 @@ impl Baseline {
             let searches = usize::from(last_search(&world) != searched_at);
             assert_eq!(effects.done, searches, "it writes at rest");
         }
-        assert_eq!(without_search(&world).look(), before, "it is not at rest");
+        match last_search(&world) == first_search {
+            true => assert_eq!(world.look(), before, "it is not at rest"),
+            false => assert_eq!(world.cluster, before.map(|it| it.0), "a search changes it"),
+        }
     }
 }
 
@@ -102,12 +105,6 @@ impl Baseline {
 fn last_search(world: &World) -> Option<jiff::Timestamp> {
     let search = world.objects.backups.requests.search.as_ref();
     search.map(|it| it.sent_at)
-}
-
-fn without_search(world: &World) -> World {
-    let mut world = world.clone();
-    world.objects.backups.requests.search = None;
-    world
 }
 
 /// Whether the cluster waits for its user: to say which volumes belong to it, that a node is gone permanently, or that
