@@ -189,6 +189,8 @@ string_enum! {
         WaitingForVolumes,
         /// An operation has passed its deadline. The operator keeps trying.
         OperationOverdue,
+        /// A member's image cannot be pulled.
+        ImageUnavailable,
         /// Too few intact volumes of the last configuration remain to adopt them safely.
         AdoptionBlocked,
         /// The PVCs were recreated, for example by Velero, so the members cannot restart. Use `recovery.fromClaims`.
@@ -421,33 +423,43 @@ impl ConditionType {
 }
 
 impl Reason {
-    /// Whether the operator is stalled until someone intervenes.
+    /// Whether this reason, by itself, means that the operator is stalled until someone intervenes. GitOps tools block
+    /// the fix for any other reason, so the match has no wildcard.
+    #[rustfmt::skip]
     pub fn needs_intervention(self) -> bool {
-        matches!(
-            self,
-            Self::InvalidSpec
-                | Self::NameTaken
-                | Self::AdoptionBlocked
-                | Self::VolumesRecreated
-                | Self::MemoryLimitTooLow
-                | Self::RestoreRefused
-                | Self::PredecessorAmbiguous
-                | Self::PredecessorUnusable
-                | Self::PredecessorAlive
-                | Self::Superseded
-                | Self::LogUnreadable
-                | Self::AnotherSuccessor
-                | Self::AppNotReady
-                | Self::NothingToReplaceFrom
-                | Self::WaitingForAcknowledgement
-                | Self::MemberTooOld
-                | Self::VolumeRetired
-                | Self::VolumeGrowthRefused
-        )
+        use Reason::*;
+        match self {
+            InvalidSpec | NameTaken | AdoptionBlocked | VolumesRecreated | MemoryLimitTooLow
+            | RestoreRefused | PredecessorAmbiguous | PredecessorUnusable | PredecessorAlive
+            | Superseded | LogUnreadable | AnotherSuccessor | AppNotReady | NothingToReplaceFrom
+            | WaitingForAcknowledgement | MemberTooOld | VolumeRetired | VolumeGrowthRefused
+            | OperationOverdue | ImageUnavailable | ItemsRejected => true,
+            Serving | NotInitialized | NoLeader | MembersNotReady | Deleting | Hibernated | QuorumAlive
+            | QuorumLost | NotObserved | Settled | Bootstrapping | Adopting | ScalingOut | ScalingIn
+            | Replacing | Hibernating | RollingOut | Recovering | Restoring | Resizing | Healing
+            | WaitingForPods | WaitingForPodDeletion | WaitingForMembers | WaitingForLeader
+            | WaitingForQuorum | WaitingForCatchUp | WaitingForMembership | WaitingForSuccessor
+            | WaitingForHandOver | WaitingForBudget | WaitingForEvictions | WaitingForCertificates
+            | WaitingForApiServer | WaitingForReplacement | ReplacementLimit | WaitingForRestore
+            | SearchingBucket | WaitingForVolumes | UnknownMember | KubernetesTooOld | AllMembersHealthy
+            | SingleReplica | MemberDown | MemberFenced | MemberLagging | MemberDamaged | VolumeLost
+            | MemberUnschedulable | VotersShareNode | DrainWaiting | DiskHighWater | Uniform | Changing
+            | Joint | CertificatesLoaded | CertificatesPending | RotatingAuthority | SecretMissing
+            | SecretInvalid | PausedBySpec | NotPaused | DestinationAccepted | DestinationUnchecked
+            | DestinationRefused | DestinationUnavailable | LogNotShipped | NotRecoverable | DrillPassed
+            | DrillFailed | NotDrilled | DrillOverdue | Pending | Running | Verifying | BackingUp
+            | Stopping | Starting | Completed | Failed | FoundInBucket | Applied | ClusterNotFound
+            | NotGranted | StoreTooOld | ServedElsewhere | RulesCount | RulesTooEarly | RulesRefused
+            | KeysUnread | RulesWaitForPods | QuotasApplied | QuotasPending | QuotasRejected
+            | WithinLimits | NamespaceFull | WithinRange | Growing | AtMaximum | GrowthFailed
+            | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
+            | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
+            | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped
+            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled => false,
+        }
     }
 }
 
-/// The `status` of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     True,

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::pod_diff::DesiredPod;
 use super::reports::{AccessState, BackupReadiness, Condition, QuotaState, RotationProgress};
-use super::waiting::Waiting;
+use super::waiting::{Ends, Waiting, patience_ends};
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
 use crate::world::backups::Requests;
 use crate::world::{self, Leader, Observed, Volume};
@@ -122,6 +122,11 @@ impl<'a> Draft<'a> {
     }
 
     pub fn wait(&mut self, waiting: Waiting) {
+        if waiting.info().ends == Ends::Usually
+            && let Some(at) = patience_ends(self.cluster)
+        {
+            self.is_due_at(at);
+        }
         if !self.plan.waiting.contains(&waiting) {
             self.plan.waiting.push(waiting);
         }
@@ -297,6 +302,11 @@ impl Draft<'_> {
 
     pub fn is_overdue(&self) -> bool {
         self.deadline().is_some_and(|deadline| deadline <= self.now)
+    }
+
+    /// Returns when the operation last made progress.
+    pub fn step_began(&self) -> Option<Timestamp> {
+        self.deadline().map(|at| at - OPERATION_OVERDUE_AFTER)
     }
 
     pub fn wake_when_overdue(&mut self) {

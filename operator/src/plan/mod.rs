@@ -41,7 +41,7 @@ pub use maintenance::hibernation::is_hibernated;
 pub use pod_diff::{DesiredPod, PodChange, outdated};
 pub use replace::spread::spread_paused_until;
 pub use roster::{MemberRole, is_restoring_in_place, roster};
-pub use waiting::Waiting;
+pub use waiting::{Ends, Waiting, patience_ends};
 
 pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Plan {
     let mut draft = Draft::new(cluster, observed, now);

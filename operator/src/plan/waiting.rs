@@ -1,35 +1,70 @@
-//! Every reason the operator can wait for, with its condition reason and message.
+//! Every reason the operator can wait for, with its condition reason, its message, and whether it needs a person.
 
 use std::collections::BTreeSet;
 
+use crds::conditions::{State, get};
 use crds::predecessor::Predecessor;
-use crds::{MemberId, Reason};
-use jiff::Timestamp;
+use crds::{ConditionType, MemberId, Reason, TaskStoreCluster};
+use jiff::{SignedDuration, Timestamp};
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
-use crate::world::{RestoreProgress, SecretState, list, predecessors, rfc3339, short};
+use crate::world::{RestoreProgress, SecretState, list, predecessors, recorded, rfc3339, short};
+
+const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
 pub struct WaitInfo {
     pub condition: Condition,
+    pub ends: Ends,
     /// Members or their data are at risk, so the Degraded condition reports this too.
     pub degrades: bool,
 }
 
-fn wait(reason: Reason, message: impl Into<String>) -> WaitInfo {
-    let (condition, degrades) = (yes(reason, message), false);
+/// What ends a wait. This decides between the Reconciling and Stalled conditions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ends {
+    /// An operation that takes too long is stalled all the same.
+    ByItself,
+    /// It is a mistake if it lasts. See [`patience_ends`].
+    Usually,
+    ByIntervention,
+}
+
+/// Returns when a problem that usually goes away, such as a Secret that is synced after its store, has lasted too long.
+/// The time counts from when the operator began to work towards the spec.
+pub fn patience_ends(cluster: &TaskStoreCluster) -> Option<Timestamp> {
+    let known = get(&recorded(cluster).conditions, ConditionType::Progressing);
+    let known = known.filter(|it| it.status == State::True.as_str())?;
+    Some(known.last_transition_time.0 + PATIENCE)
+}
+
+fn info(ends: Ends, degrades: bool, reason: Reason, message: impl Into<String>) -> WaitInfo {
+    let condition = yes(reason, message);
     WaitInfo {
         condition,
+        ends,
         degrades,
     }
 }
 
+fn wait(reason: Reason, message: impl Into<String>) -> WaitInfo {
+    info(Ends::ByItself, false, reason, message)
+}
+
 fn degraded(reason: Reason, message: String) -> WaitInfo {
-    let (condition, degrades) = (yes(reason, message), true);
-    WaitInfo {
-        condition,
-        degrades,
-    }
+    info(Ends::ByItself, true, reason, message)
+}
+
+fn suspect(reason: Reason, message: String) -> WaitInfo {
+    info(Ends::Usually, false, reason, message)
+}
+
+fn stall(reason: Reason, message: impl Into<String>) -> WaitInfo {
+    info(Ends::ByIntervention, false, reason, message)
+}
+
+fn degraded_stall(reason: Reason, message: String) -> WaitInfo {
+    info(Ends::ByIntervention, true, reason, message)
 }
 
 described_enum! {
@@ -42,44 +77,44 @@ described_enum! {
             "waiting for objects of a previous cluster with this name to be deleted: {}", names.join(", "),
         ));
 
-        VolumesOfSeveralClusters(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        VolumesOfSeveralClusters(ids: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "found PVCs of several clusters with this name ({}); label the unwanted ones taskstore.dev/retired=true \
              or delete them", ids.join(", "),
         ));
 
-        VolumesBeforeRestore(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        VolumesBeforeRestore(names: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "found PVCs of a previous cluster with this name ({}), which may have newer data than the bucket; to \
              start from them, delete this cluster and its TaskStoreRestore, and apply a plain TaskStoreCluster with \
              this name; to restore instead, label them taskstore.dev/retired=true, which keeps them", names.join(", "),
         ));
 
-        UnlistedVolumes(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        UnlistedVolumes(names: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "found PVCs of a previous cluster with this name that are not in spec.recovery.fromClaims ({}): remove \
              the field to adopt them, add them to it, or label them taskstore.dev/retired=true",
             names.join(", "),
         ));
 
-        PvcUnusable { claim: String, what: String } => wait(Reason::AdoptionBlocked, format!(
+        PvcUnusable { claim: String, what: String } => stall(Reason::AdoptionBlocked, format!(
             "cannot recover from PVC {claim}: {what}; remove it from spec.recovery.fromClaims to continue without it",
         ));
 
-        PvcsOfSeveralStores(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        PvcsOfSeveralStores(ids: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "the PVCs in spec.recovery.fromClaims belong to several stores ({}): list the PVCs of only one", ids.join(", "),
         ));
 
         /// Adoption lacks a quorum, but these PVCs could be used for a recovery.
-        RecoverablePvcs(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        RecoverablePvcs(claims: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "if no other PVC can be recovered, set spec.recovery.fromClaims to [{}]: a new incarnation then starts \
              from the volume with the most recent log, and writes that only other volumes had are lost", claims.join(", "),
         ));
 
         /// `how` describes the recovery.
-        RestoredPods(how: String) => degraded(Reason::VolumesRecreated, format!(
+        RestoredPods(how: String) => degraded_stall(Reason::VolumesRecreated, format!(
             "the pods were restored with new PVCs, perhaps by a backup tool, so they cannot restart and are not \
              managed or backed up; to restart the store from the volume with the most recent log, {how}",
         ));
 
-        LostStatusWithoutLeader => wait(Reason::AdoptionBlocked,
+        LostStatusWithoutLeader => stall(Reason::AdoptionBlocked,
             "the status was lost and the running members have no leader; waiting for a leader to report the \
              membership; if none can be elected, delete the pods so that the volumes are inspected instead",
         );
@@ -90,12 +125,12 @@ described_enum! {
         ));
 
         AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) =>
-            wait(Reason::AdoptionBlocked, format!(
+            stall(Reason::AdoptionBlocked, format!(
                 "only {present} intact volumes of the last membership ({}) were found, and quorum needs {needed}",
                 list(voters),
             ));
 
-        NothingToAdopt => wait(Reason::AdoptionBlocked,
+        NothingToAdopt => stall(Reason::AdoptionBlocked,
             "the existing volumes are formatted but were never initialized, and some are missing; delete their PVCs \
              to start over",
         );
@@ -108,6 +143,11 @@ described_enum! {
             let problem = problem.as_ref().map_or(String::new(), |problem| format!(": {problem}"));
             wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{problem}", list(members)))
         };
+
+        ImageUnavailable(members: Vec<MemberId>, problem: String) => stall(Reason::ImageUnavailable, format!(
+            "cannot pull the image of {}: {problem}; fix or revert spec.image, or check spec.imagePullSecrets",
+            list(members),
+        ));
 
         Unschedulable {
             members: Vec<MemberId>,
@@ -135,19 +175,19 @@ described_enum! {
         ));
 
         /// The PVCs were recreated, perhaps by a backup tool, and there is no leader.
-        VolumesRecreated(members: Vec<MemberId>) => degraded(Reason::VolumeLost, format!(
+        VolumesRecreated(members: Vec<MemberId>) => degraded_stall(Reason::VolumeLost, format!(
             "the PVCs of {} were recreated, and members do not start on them automatically; to recover from these \
              volumes, delete this cluster with spec.storage.whenDeleted set to Retain, then recreate it with the PVCs \
              in spec.recovery.fromClaims", list(members),
         ));
 
-        VolumesTerminating(members: Vec<MemberId>) => wait(Reason::VolumeLost, format!(
+        VolumesTerminating(members: Vec<MemberId>) => stall(Reason::VolumeLost, format!(
             "the PVCs of {} are terminating and will be lost when their pods stop, so the operator will not stop \
              them; with three or more members, delete one pod at a time and wait for its replacement to catch up; \
              otherwise scale out first", list(members),
         ));
 
-        HibernationBlocked(members: Vec<MemberId>) => degraded(Reason::VolumeLost, format!(
+        HibernationBlocked(members: Vec<MemberId>) => degraded_stall(Reason::VolumeLost, format!(
             "cannot hibernate: the PVCs of {} are terminating and would be lost when their pods stop; unset \
              spec.hibernated so that these members can be replaced", list(members),
         ));
@@ -155,17 +195,17 @@ described_enum! {
         Damaged(member: MemberId, what: String) =>
             degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short(*member)));
 
-        TooOld(members: Vec<MemberId>, known: u32, needed: u32) => degraded(Reason::MemberTooOld, format!(
+        TooOld(members: Vec<MemberId>, known: u32, needed: u32) => degraded_stall(Reason::MemberTooOld, format!(
             "{} cannot start: the image supports feature levels up to {known}, but the store is at {needed}; the \
              volume is intact, so use a newer image", list(members),
         ));
 
-        VolumeRetired(member: MemberId) => degraded(Reason::VolumeRetired, format!(
+        VolumeRetired(member: MemberId) => degraded_stall(Reason::VolumeRetired, format!(
             "the PVC of {} is labelled taskstore.dev/retired, but {0} is still a member; its pod is not recreated \
              until the label is removed", short(*member),
         ));
 
-        TlsSecret(name: String, state: SecretState) => wait(Reason::WaitingForCertificates, match state {
+        TlsSecret(name: String, state: SecretState) => suspect(Reason::WaitingForCertificates, match state {
             SecretState::Missing => {
                 format!("Secret {name} referenced by spec.tls was not found; members cannot start without it")
             }
@@ -197,7 +237,7 @@ described_enum! {
             "waiting for the app containers of {} to be Ready after their update: {problem}", short(*member),
         ));
 
-        AppStalled(member: MemberId, problem: String) => wait(Reason::AppNotReady, format!(
+        AppStalled(member: MemberId, problem: String) => stall(Reason::AppNotReady, format!(
             "the rolling update has stopped at {}: {problem}; fix or revert spec.template", short(*member),
         ));
 
@@ -216,7 +256,7 @@ described_enum! {
                 Some(mib) => format!("set spec.resources.limits.memory to at least {mib}Mi"),
                 None => "revert spec.resources.limits.memory".to_owned(),
             };
-            wait(Reason::MemoryLimitTooLow, format!(
+            stall(Reason::MemoryLimitTooLow, format!(
                 "the rolling update waits, because the store's {data_mib} MiB of data, including history, would not \
                  fit a memory limit of {limit}; {raise}, or shrink the data: shorten retention, or settle or delete \
                  tasks and records",
@@ -243,7 +283,7 @@ described_enum! {
         ));
 
         /// There is no leader, and these members cannot return to their nodes.
-        Stranded(members: Vec<MemberId>) => degraded(Reason::MemberUnschedulable, format!(
+        Stranded(members: Vec<MemberId>) => degraded_stall(Reason::MemberUnschedulable, format!(
             "{} last ran on nodes that the spec now excludes, and cannot be migrated without a leader; revert the node \
              selector or affinity, and change it again once the store is Ready", list(members),
         ));
@@ -269,7 +309,8 @@ described_enum! {
              at {} unless it recovers first", short(*member), rfc3339(*at),
         ));
 
-        NothingToReplaceFrom(member: MemberId) => wait(Reason::NothingToReplaceFrom, format!(
+        /// The member may only be restarting.
+        NothingToReplaceFrom(member: MemberId) => suspect(Reason::NothingToReplaceFrom, format!(
             "{} is the only voter, so there is no replica to rebuild it from", short(*member),
         ));
 
@@ -278,7 +319,7 @@ described_enum! {
             let given = void.as_ref().map_or(String::new(), |void| {
                 format!("; the current value ({void}) does not match")
             });
-            wait(Reason::WaitingForAcknowledgement, format!(
+            stall(Reason::WaitingForAcknowledgement, format!(
                 "quorum is lost; to force a recovery, set spec.recovery.acknowledge to {nonce}: the store then \
                  restarts from {} alone and may lose the writes described in status.recovery.lossBound{given}",
                 short(*source),
@@ -292,7 +333,7 @@ described_enum! {
         /// Pods of the old incarnation that are stuck terminating.
         Unconfirmed { members: Vec<MemberId>, source: MemberId } => {
             let ids = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            wait(Reason::WaitingForPodDeletion, match members.contains(source) {
+            suspect(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
                     "the store will recover from {}, but its pod has not terminated; unset spec.recovery.acknowledge \
                      to choose again", short(*source),
@@ -307,13 +348,15 @@ described_enum! {
         Rewrite(from: MemberId) =>
             wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short(*from)));
 
-        RestoreRequest { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
-            false => format!("waiting for TaskStoreRestore {name}, which provides the cluster's initial data"),
-            true => format!(
+        RestoreRequest { name: String, has_ended: bool } => match has_ended {
+            false => wait(Reason::WaitingForRestore, format!(
+                "waiting for TaskStoreRestore {name}, which provides the cluster's initial data",
+            )),
+            true => stall(Reason::WaitingForRestore, format!(
                 "TaskStoreRestore {name} failed or belongs to another cluster; delete this cluster and create a new \
                  restore",
-            ),
-        });
+            )),
+        };
 
         Restore(member: MemberId, filled: Option<RestoreProgress>) => {
             let member = short(*member);
@@ -329,44 +372,48 @@ described_enum! {
                         higher one"),
                 Some(RestoreProgress::Done { .. } | RestoreProgress::Standby(_)) | None => format!("{member} is restoring from the bucket"),
             };
-            let is_rejected = matches!(filled, Some(RestoreProgress::Rejected(_)));
-            wait(if is_rejected { Reason::RestoreRefused } else { Reason::Restoring }, message)
+            match filled {
+                Some(RestoreProgress::Rejected(_)) => stall(Reason::RestoreRefused, message),
+                _ => wait(Reason::Restoring, message),
+            }
         };
 
-        Search(problem: Option<String>) => wait(Reason::SearchingBucket, match problem {
-            None => "searching the bucket for a predecessor".to_owned(),
-            Some(problem) => format!("the store starts once the bucket can be searched for a predecessor: {problem}"),
-        });
+        Search(problem: Option<String>) => match problem {
+            None => wait(Reason::SearchingBucket, "searching the bucket for a predecessor"),
+            Some(problem) => suspect(Reason::SearchingBucket, format!(
+                "the store starts once the bucket can be searched for a predecessor: {problem}",
+            )),
+        };
 
-        Predecessors(found: Vec<Predecessor>) => wait(Reason::PredecessorAmbiguous, format!(
+        Predecessors(found: Vec<Predecessor>) => stall(Reason::PredecessorAmbiguous, format!(
             "the bucket has several stores with this name and namespace: {}; list all but the one to recover in \
              spec.backup.ignorePredecessors", predecessors(found),
         ));
 
-        UnusablePredecessor(found: Predecessor) => wait(Reason::PredecessorUnusable, format!(
+        UnusablePredecessor(found: Predecessor) => stall(Reason::PredecessorUnusable, format!(
             "cannot recover cluster {}; to start without it, list it in spec.backup.ignorePredecessors; to start from \
              older data, delete this cluster and create a TaskStoreRestore",
             predecessors(std::slice::from_ref(found)),
         ));
-        OwnPredecessor(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        OwnPredecessor(claims: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "the bucket has a store with this cluster's own ID, but none of its data volumes is left; to recover it, \
              delete this cluster, label its PVCs ({}) taskstore.dev/retired=true, and apply the manifest again",
             claims.join(", "),
         ));
         /// With `is_own`, a store with the cluster's own ID may have served on them.
-        BlankVolumes { claims: Vec<String>, is_own: bool } => wait(Reason::AdoptionBlocked, format!(
+        BlankVolumes { claims: Vec<String>, is_own: bool } => stall(Reason::AdoptionBlocked, format!(
             "the PVCs of a store with this name ({}) are empty, as after a restore without volume data; to get its \
              data, delete this cluster and create a TaskStoreRestore; to start empty, {}label the PVCs \
              taskstore.dev/retired=true",
             claims.join(", "), if *is_own { "recreate this cluster and " } else { "" },
         ));
-        VolumesBehindBucket { claims: Vec<String>, newer: Vec<Predecessor> } => wait(Reason::AdoptionBlocked, format!(
+        VolumesBehindBucket { claims: Vec<String>, newer: Vec<Predecessor> } => stall(Reason::AdoptionBlocked, format!(
             "the bucket has data that the PVCs lack, of {}; to recover from the bucket, label the PVCs \
              taskstore.dev/retired=true; to start from the PVCs, set spec.recovery.fromClaims to [{}]; a rehearsal \
              belongs in spec.backup.ignorePredecessors",
             predecessors(newer), claims.join(", "),
         ));
-        PredecessorAlive(cluster_id: String) => wait(Reason::PredecessorAlive, format!(
+        PredecessorAlive(cluster_id: String) => stall(Reason::PredecessorAlive, format!(
             "cluster {cluster_id} has this name and namespace, and was seen writing to the bucket, so this cluster \
              will not start; once that store is gone, delete this cluster and apply it again",
         ));
@@ -377,7 +424,10 @@ described_enum! {
         ));
 
         /// Why a standby is not simply following.
-        Standby(reason: Reason, message: String) => wait(*reason, message);
+        Standby(reason: Reason, message: String) => match reason.needs_intervention() {
+            true => stall(*reason, message),
+            false => wait(*reason, message),
+        };
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
@@ -400,7 +450,7 @@ described_enum! {
 
         ExpansionRejected { members: Vec<MemberId>, message: String, remedy: Remedy } => {
             let otherwise = remedy.message();
-            degraded(Reason::VolumeGrowthRefused, format!(
+            degraded_stall(Reason::VolumeGrowthRefused, format!(
                 "cannot expand the PVCs of {}: {message}; enable allowVolumeExpansion on the storage class, or \
                  {otherwise}", list(members),
             ))

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, capacity, degraded, gaps, notices, outage, standby};
+use super::{backups, capacity, degraded, gaps, notices, outage, stalled, standby};
 use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
@@ -90,7 +90,13 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         let of_store = updates.iter_mut().filter(|(kind, _)| is_of_store(*kind));
         of_store.for_each(|(_, condition)| *condition = not_observed());
     }
-    write(status, cluster, updates, view.now);
+    write(
+        status,
+        cluster,
+        updates,
+        |it| stalled::is_stalled(view, it),
+        view.now,
+    );
     if cluster.spec.paused || is_hibernated {
         // GitOps tools wait while Ready is present but not True, and this cluster is already in its desired state.
         remove(&mut status.conditions, ConditionType::Ready);
@@ -102,14 +108,17 @@ pub fn write(
     status: &mut TaskStoreClusterStatus,
     cluster: &TaskStoreCluster,
     updates: impl IntoIterator<Item = TypedCondition>,
+    is_stalled: impl Fn(&Condition) -> bool,
     now: Timestamp,
 ) {
     let (generation, now) = (cluster.metadata.generation, Time(now));
     let conditions = &mut status.conditions;
-    for (kind, (state, reason, message)) in updates {
+    for (kind, condition) in updates {
+        let is_stalled = kind == ConditionType::Progressing && is_stalled(&condition);
+        let (state, reason, message) = condition;
         if kind == ConditionType::Progressing {
             let course = match state {
-                _ if reason.needs_intervention() => Kstatus::Stalled,
+                _ if is_stalled => Kstatus::Stalled,
                 State::True => Kstatus::InProgress,
                 State::False | State::Unknown => Kstatus::Current,
             };
@@ -159,7 +168,7 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
 /// Adds the problems that no single member shows: those that a restart would turn into an outage, and a missing leader.
 fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let of_members = degraded::degraded(view, status);
-    match (stalled(view), unusable_secret(view), of_members.1) {
+    match (outage_remedy(view), unusable_secret(view), of_members.1) {
         (Some(stalled @ (_, Reason::VolumesRecreated, _)), ..) => stalled,
         (_, Some((reason, message)), Reason::AllMembersHealthy | Reason::SingleReplica) => {
             yes(reason, message)
@@ -172,7 +181,7 @@ fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
 }
 
 /// Returns the Progressing condition of a store that only the user can bring back.
-fn stalled(view: &View<'_>) -> Option<Condition> {
+fn outage_remedy(view: &View<'_>) -> Option<Condition> {
     let remedy = outage::remedy(view)?;
     Some(yes(remedy.stalls?, remedy.message))
 }
@@ -255,14 +264,12 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return rejected.info().condition;
     }
     let superseded = || notices::superseded(status).filter(|_| !view.is_hibernated());
-    if let Some(stalled) = stalled(view).or_else(superseded) {
+    if let Some(stalled) = outage_remedy(view).or_else(superseded) {
         return stalled;
     }
     let waits: Vec<String> = plan.waiting.iter().map(Waiting::message).collect();
-    let mut reasons = plan.waiting.iter().map(Waiting::reason);
-    // A store that waits for a decision before its first start stays Stalled, however long that takes.
-    if let Some(reason) = reasons.find(|it| it.needs_intervention() && status.identity.is_none()) {
-        return yes(reason, waits.join("; "));
+    if let Some(wait) = stalled::wait(view) {
+        return yes(wait.reason(), waits.join("; "));
     }
     let operation = plan.progress.operation.as_ref();
     if let Some(operation) = operation
@@ -273,11 +280,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("{kind:?} is overdue at step {step:?}: {}", waits.join("; "));
         return yes(Reason::OperationOverdue, message);
     }
-    let stalled_app = plan
-        .waiting
-        .iter()
-        .find(|wait| matches!(wait, Waiting::AppStalled(..)));
-    if let Some(first) = stalled_app.or(plan.waiting.first()) {
+    if let Some(first) = plan.waiting.first() {
         return yes(first.reason(), waits.join("; "));
     }
     if let Some(operation) = operation {

@@ -14,6 +14,7 @@ mod notices;
 mod outage;
 pub mod pod_names;
 mod protection;
+mod stalled;
 mod standby;
 pub mod transitions;
 mod view;
@@ -59,10 +60,7 @@ pub fn next(
     let (voters, ready) = (voters.count(), pods.filter(|pod| pod.ready).count());
     let level = leader.map(|leader| leader.raft.feature_level.0);
     let mut status = TaskStoreClusterStatus {
-        observed_generation: match failure {
-            None => cluster.metadata.generation,
-            Some(_) => old.observed_generation,
-        },
+        observed_generation: old.observed_generation,
         leader: leader.map(|leader| names::pod(cluster_name(cluster), leader.id)),
         feature_level: level.or(old.feature_level),
         capacity: capacity::next(&view),
@@ -78,6 +76,10 @@ pub fn next(
         ..progress.clone()
     };
     conditions::set_all(&mut status, &view);
+    // GitOps tools ignore the conditions of an earlier generation.
+    if failure.is_none() || is_true(&status.conditions, ConditionType::Stalled) {
+        status.observed_generation = cluster.metadata.generation;
+    }
     status
 }
 
@@ -101,7 +103,7 @@ pub fn invalid(
         conditions::format_violations(violations),
     );
     updates.push((ConditionType::Progressing, rejection));
-    conditions::write(&mut status, cluster, updates, now);
+    conditions::write(&mut status, cluster, updates, |_| true, now);
     status.observed_generation = cluster.metadata.generation;
     status
 }

@@ -4,11 +4,13 @@
 use crds::backup::BackupPhase;
 use crds::conditions::State;
 use crds::{MemberId, TaskStoreBackupStatus, TaskStoreClusterStatus};
+use operator::actions::VolumeAction;
 use operator::world::PodPhase;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::world::World;
+use crate::world::faults::Effects;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Health {
@@ -70,6 +72,98 @@ fn a_cluster_is_healthy_once_it_matches_its_spec() {
     world.edit(|cluster| cluster.spec.replicas = 4);
     world.run();
     assert_eq!(of_cluster(&world), Health::Failed, "a person has to act");
+}
+
+#[test]
+fn a_mistyped_image_fails_after_a_minute_and_its_revert_heals() {
+    let mut world = World::settled_with(3);
+    for _ in 0..2 {
+        world.tick(3_600);
+        world.edit(|cluster| cluster.spec.image = Some("bad:1".into()));
+        world.run();
+        assert_eq!(
+            of_cluster(&world),
+            Health::InProgress,
+            "a pull may fail once"
+        );
+        world.run_after(60);
+        assert_eq!(of_cluster(&world), Health::Failed);
+        world.edit(|cluster| cluster.spec.image = None);
+        world.reconcile();
+        assert_eq!(
+            of_cluster(&world),
+            Health::InProgress,
+            "the fix must not fail too"
+        );
+        world.run();
+        assert_eq!(of_cluster(&world), Health::Current);
+    }
+}
+
+#[test]
+fn a_wait_that_lasts_fails() {
+    let mut overdue = World::settled_with(3);
+    overdue.raft.slow.insert(MemberId::new(1, 5));
+    overdue.edit(|cluster| cluster.spec.replicas = 5);
+    let mut without_secret = World::new();
+    without_secret.create(3, Default::default(), Default::default());
+    without_secret.edit(|cluster| cluster.spec.tls.secret_name = Some("late".into()));
+    let mut without_bucket = World::new();
+    without_bucket.create_recovering(&["lost"]);
+    without_bucket.bucket.is_down = true;
+    for mut world in [overdue, without_secret, without_bucket] {
+        world.run();
+        assert_eq!(
+            of_cluster(&world),
+            Health::InProgress,
+            "{:?}",
+            world.waits()
+        );
+        world.run_after(600);
+        assert_eq!(of_cluster(&world), Health::Failed, "{:?}", world.waits());
+    }
+}
+
+#[test]
+fn a_failed_reconcile_does_not_hide_that_it_is_stalled() {
+    let mut world = World::settled_with(3);
+    world.edit(|cluster| cluster.spec.replicas = 5);
+    let seen = world.look().expect("there is a cluster");
+    let (kind, name) = ("Service".into(), "demo".into());
+    let failure = operator::error::Error::NameTaken { kind, name };
+    let status = operator::status::next(
+        &seen.0,
+        &seen.1,
+        &world.plan_for(&seen),
+        Some(&failure),
+        world.now,
+    );
+    assert_eq!(health(seen.0.metadata.generation, &status), Health::Failed);
+}
+
+#[test]
+fn a_request_that_stays_forbidden_fails() {
+    let mut world = World::settled_with(3);
+    let quota = &mut Effects::forbidding(&VolumeAction::Create(MemberId::new(1, 4)).into());
+    world.edit(|cluster| cluster.spec.replicas = 5);
+    for expected in [Health::InProgress, Health::Failed] {
+        for _ in 0..10 {
+            world.turn();
+            world.reconcile_with_faults(world.look().expect("there is a cluster"), quota);
+        }
+        assert_eq!(of_cluster(&world), expected);
+        world.tick(300);
+    }
+}
+
+#[test]
+fn a_restart_of_the_only_member_does_not_fail() {
+    let mut world = World::settled_with(1);
+    world.kill_node("n1");
+    world.run();
+    assert_eq!(of_cluster(&world), Health::InProgress);
+    world.run_after(300);
+    assert_eq!(of_cluster(&world), Health::Failed);
 }
 
 /// A user may pause a cluster to repair it by hand, or before it first starts.
@@ -145,7 +239,7 @@ fn the_argo_cd_check_agrees_with_kstatus() {
         }
         statuses.push(json!({"observedGeneration": seen}));
     }
-    for kind in ["Cluster", "Backup", "Restore"] {
+    for kind in ["Cluster", "Namespace", "Backup", "Restore"] {
         let check =
             &patch["data"][format!("resource.customizations.health.taskstore.dev_TaskStore{kind}")];
         for status in &statuses {

@@ -190,7 +190,7 @@ fn a_store_that_is_down_names_the_action_that_brings_it_back() {
         (|world| lose(world, 2), "spec.recovery.acknowledge to", true),
         (retire, "remove the label taskstore.dev/retired", true),
         (kill_nodes, "the nodes or network of m1,m2,m3", false),
-        (break_image, "get the pods of m1,m2,m3 running", false),
+        (break_image, "get the pods of m1,m2,m3 running", true),
         (lose_secret, "fix Secret own", false),
     ] {
         let mut world = World::settled_with(3);

@@ -16,6 +16,15 @@ use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::{Lifecycle, Owner, Phase, Pod, PodPhase, PodProblem, StartMode, Volume};
 
+/// The kubelet's reasons.
+const PULL_FAILURES: [&str; 4] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "ErrImageNeverPull",
+    "InvalidImageName",
+];
+const PULL_GRACE: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
+
 /// Minimum time between two pods of a member, to avoid a hot loop on a node that rejects them.
 const POD_BACKOFF: SignedDuration = SignedDuration::from_secs(5);
 
@@ -132,6 +141,11 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: Memb
                     && message.contains("anti-affinity"),
             });
         }
+        Some(PodProblem::Container(message)) if is_image_unavailable(draft, pod, message) => {
+            draft.wait_for(member, |all| {
+                Waiting::ImageUnavailable(all, message.clone())
+            });
+        }
         Some(PodProblem::Container(message)) => {
             let message = format!("{message}{}", old_node(draft, pod));
             draft.wait_for(member, |all| {
@@ -145,6 +159,14 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: Memb
             }
         }
     }
+}
+
+/// Registries fail briefly now and then, so a pull gets some time. A rolling update changes the image of an old pod.
+fn is_image_unavailable(draft: &mut Draft<'_>, pod: &Pod, problem: &str) -> bool {
+    let since = draft
+        .step_began()
+        .map_or(pod.created, |it| it.max(pod.created));
+    PULL_FAILURES.iter().any(|it| problem.starts_with(it)) && draft.is_due_at(since + PULL_GRACE)
 }
 
 /// Returns a hint if the pod's node is too old for the access mode of its volume.
