@@ -19,6 +19,7 @@ jobs:
           - sim planted
           - images containerfile release
           - operator e2e
+          - ecosystem
           - cgroup-v2
           - fuzz
         node: ["20"]

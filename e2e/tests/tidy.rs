@@ -17,6 +17,9 @@ use regex::Regex;
 const PURE: &[&str] = &[
     "node/state/src",
     "operator/src/actions",
+    "operator/src/namespaces/decide.rs",
+    "operator/src/namespaces/inventory.rs",
+    "operator/src/namespaces/status.rs",
     "operator/src/plan",
     "operator/src/resources",
     "operator/src/restores/next.rs",

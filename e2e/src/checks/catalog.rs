@@ -121,7 +121,8 @@ pub fn checks() -> Vec<Check> {
             "images" [Root] "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
             "containerfile" [Root, Time] "both images, compiled in a container as by `docker build`" => |_| source_build::check();
             "release" [Root, Time] "a release, pushed to a registry on loopback and pulled again" => |_| release();
-            "e2e" [Root] "end-to-end tests on a real Kubernetes cluster" => e2e;
+            "e2e" [Root] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
+            "ecosystem" [Root, Time] "the manual with real Argo CD, Flux, Velero, KEDA, cert-manager and Prometheus CRDs" => |_| ecosystem();
         }
     }
 }
@@ -137,7 +138,7 @@ async fn workflow() -> Result<()> {
 
 async fn fmt() -> Result<()> {
     succeeded(&mut cargo(&["fmt", "--all", "--check"])).await?;
-    let mut gofmt = program("gofmt", ["-l", "e2e/kubernetes"]);
+    let mut gofmt = program("gofmt", ["-l", "e2e/kubernetes", "e2e/ecosystem"]);
     let unformatted = output(gofmt.current_dir(workspace())).await?;
     if !unformatted.trim().is_empty() {
         bail!("gofmt would change:\n{unformatted}");
@@ -261,15 +262,23 @@ async fn operator_scenario() -> Result<()> {
     operator::main(&operator::Selection { arguments }).await
 }
 
-/// Runs the e2e tests, and deletes the cluster afterwards if this run created it.
-async fn e2e(coverage: Coverage) -> Result<()> {
+async fn ecosystem() -> Result<()> {
+    // Compiling beside the tests would starve them.
+    for project in crate::build::ecosystem::ALL {
+        project.built().await?;
+    }
+    e2e(&["ecosystem-"], None, 5).await
+}
+
+/// Runs e2e tests, and deletes the cluster afterwards if this run created it. Tests mostly wait, and those that need
+/// exclusive access run alone, so `jobs` can exceed the number of cores.
+async fn e2e(names: &[&str], sample: Option<String>, jobs: usize) -> Result<()> {
     let selection = tests::Selection {
-        names: Vec::new(),
-        sample: coverage.seed(),
+        names: names.iter().map(ToString::to_string).collect(),
+        sample,
         repeat: 1,
         minutes: 1,
-        // Tests mostly wait, and those that need exclusive access run alone anyway.
-        jobs: 3,
+        jobs,
         kubeconfig: external_kubeconfig(),
         keep: false,
         installed: false,

@@ -6,6 +6,7 @@ use crate::cluster::local::layout::{
     S3, S3_ACCESS_KEY_ID, S3_BUCKET, S3_PORT, buckets, pki, s3_host, s3_secret,
 };
 use anyhow::{Context, Result};
+use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -65,21 +66,25 @@ pub fn write_keys(dir: &Path) -> Result<()> {
     fs::write(&file, KEY).with_context(|| format!("write {}", file.display()))
 }
 
-/// Creates two Secrets in a namespace: `SECRET` with the credentials, and `KEYS` with the encryption key.
+/// Returns `SECRET` with the credentials, and `KEYS` with the encryption key.
+pub fn secrets(namespace: &str) -> Result<[Value; 2]> {
+    let secret = |name: &str, data: Value| {
+        json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}, "stringData": data,
+        })
+    };
+    Ok([
+        secret(SECRET, Value::from_iter(credentials()?)),
+        secret(KEYS, json!({KEY_ID: KEY})),
+    ])
+}
+
+/// Creates both Secrets in a namespace.
 pub async fn secret(cluster: &Cluster, namespace: &str) -> Result<()> {
-    let [(id_name, id), (secret_name, secret)] = credentials()?;
-    let yaml = format!(
-        "apiVersion: v1
-kind: Secret
-metadata: {{ name: {SECRET}, namespace: {namespace} }}
-stringData: {{ {id_name}: {id}, {secret_name}: \"{secret}\" }}
----
-apiVersion: v1
-kind: Secret
-metadata: {{ name: {KEYS}, namespace: {namespace} }}
-stringData: {{ {KEY_ID}: {KEY} }}
-"
-    );
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": secrets(namespace)?});
     let apply = ["apply", "--server-side", "-f", "-"];
-    cluster.kubectl_feed(&apply, &yaml).await.map(drop)
+    cluster
+        .kubectl_feed(&apply, &list.to_string())
+        .await
+        .map(drop)
 }

@@ -6,6 +6,7 @@
 mod backup;
 mod demo;
 mod docs;
+mod ecosystem;
 mod failover;
 mod harness;
 mod lifecycle;
@@ -24,6 +25,7 @@ use crate::cluster::local::{self, Startup};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::cluster::{Cluster, Kind};
 use futures::future::BoxFuture;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -57,6 +59,8 @@ pub enum Subject {
     Harness,
     /// The product. Both charts are installed first.
     Product,
+    /// The product beside other projects. Such a test runs only if it is selected by name.
+    Ecosystem,
 }
 
 #[derive(Clone, Copy)]
@@ -102,6 +106,63 @@ impl TestContext {
         let mut all = vec!["--namespace", &self.namespace];
         all.extend(arguments);
         self.cluster.kubectl(&all).await
+    }
+
+    /// Creates another namespace, which the test must delete.
+    pub async fn sibling(&self, suffix: &str) -> anyhow::Result<TestContext> {
+        let namespace = format!("{}-{suffix}", self.namespace);
+        self.kubectl(&["create", "namespace", &namespace]).await?;
+        Ok(TestContext {
+            namespace,
+            ..self.clone()
+        })
+    }
+
+    pub async fn delete_namespace(&self) -> anyhow::Result<()> {
+        let delete = [
+            "delete",
+            "namespace",
+            &self.namespace,
+            "--ignore-not-found",
+            KUBECTL_TIMEOUT,
+        ];
+        self.kubectl(&delete).await.map(drop)
+    }
+
+    /// Returns an object such as `secret/app`.
+    pub async fn get(&self, object: &str) -> anyhow::Result<Value> {
+        Ok(serde_json::from_str(
+            &self.kubectl(&["get", object, "-o=json"]).await?,
+        )?)
+    }
+
+    /// Waits for the status of an object of any kind, which need not exist yet.
+    pub async fn await_status(
+        &self,
+        object: &str,
+        limit: Duration,
+        is_met: impl Fn(&Value) -> bool,
+    ) -> anyhow::Result<()> {
+        support::poll::poll(object, limit, || async {
+            let status = &self.get(object).await?["status"];
+            anyhow::ensure!(is_met(status), "its status is {status}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// `kubectl wait` fails on a CRD that has no conditions yet.
+    pub async fn await_crds(&self, crds: &str) -> anyhow::Result<()> {
+        let wait = ["wait", "--for=condition=Established", crds];
+        support::poll::poll(crds, READY_TIMEOUT, || async {
+            self.kubectl(&wait).await.map(drop)
+        })
+        .await
+    }
+
+    pub async fn apply_all(&self, objects: &[Value]) -> anyhow::Result<()> {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        self.apply(&list.to_string()).await.map(drop)
     }
 
     pub async fn store(&self, name: &str) -> anyhow::Result<Store> {

@@ -18,7 +18,6 @@ pub fn all() -> Vec<TestCase> {
     tests! {
         // The longest tests mostly wait, so they start first and the others run alongside them.
         Product LocalCluster "same-manifest-recovers" => backup::gitops::same_manifest_recovers;
-        Product LocalCluster "restored-without-data" => backup::gitops::restored_without_data;
         Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
         Product LocalCluster "namespace-of-a-team" => namespaces::team::cluster_wide;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
@@ -81,6 +80,14 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "backup-to-volume" => backup::volume::on_a_volume;
         Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
 
+        Ecosystem LocalCluster "ecosystem-argo-cd" => ecosystem::gitops::argo_cd_runs_a_store;
+        Ecosystem LocalCluster "ecosystem-flux" => ecosystem::gitops::flux_runs_a_store;
+        Ecosystem LocalCluster "ecosystem-velero" => ecosystem::velero::with_and_without_pods;
+        Ecosystem LocalCluster "ecosystem-keda" => ecosystem::keda::scales_workers;
+        Ecosystem LocalCluster "ecosystem-cert-manager" => ecosystem::cert_manager::renews;
+        Ecosystem LocalCluster "ecosystem-prometheus-operator" => ecosystem::prometheus::monitors;
+        Ecosystem LocalCluster "ecosystem-helm-adopts" => ecosystem::helm::adopts;
+
         Product AnyNodes "operator-killed-in-bootstrap" => operator::bootstrap::operator_killed;
         Product AnyNodes "scale-3-5-3-with-drains" => lifecycle::scale::out_and_in;
         Product AnyNodes "all-nodes-drained" => failover::drains::all_nodes;
@@ -118,6 +125,8 @@ pub fn all() -> Vec<TestCase> {
         Product QuietCluster "idle-api-load" => operator::idle::api_load;
         Product QuietCluster "thousand-namespaces" => namespaces::operator::a_thousand_idle;
         Product QuietCluster "operator-frozen" => operator::frozen::operator;
+        Ecosystem QuietCluster "ecosystem-install-by-argo-cd" => ecosystem::gitops::argo_cd_installs;
+        Ecosystem QuietCluster "ecosystem-install-by-flux" => ecosystem::gitops::flux_installs;
 
         Product WholeMachine "kubernetes-lost-and-restored" => backup::restore::kubernetes_lost;
         // This test leaves a cluster without the product behind, so it runs last.

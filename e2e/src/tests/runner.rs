@@ -83,7 +83,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
     let selected = selected(cluster, selection)?;
     if selected
         .iter()
-        .any(|entry| entry.subject == Subject::Product)
+        .any(|entry| entry.subject != Subject::Harness)
     {
         // Build first, so that it does not count against any test's timeout.
         cargo::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
@@ -146,7 +146,10 @@ fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<TestCase>> {
         false => Selected::ByName,
     };
     let mut entries = all();
-    entries.retain(|entry| asked == Selected::WithAll || is_named(selection, entry.name));
+    entries.retain(|entry| match asked {
+        Selected::WithAll => entry.subject != Subject::Ecosystem,
+        Selected::ByName => is_named(selection, entry.name),
+    });
     if entries.is_empty() {
         let names = selection.names.join(" or ");
         bail!("no test matches {names}; see --list");
@@ -230,13 +233,8 @@ impl Run<'_> {
             measurements: self.measurements.clone(),
             idle_time: Duration::from_mins(self.selection.minutes),
         };
-        let limit = TEST_TIMEOUT
-            * if entry.needs == Needs::Endurance {
-                2
-            } else {
-                1
-            }
-            + test.idle_time;
+        let is_long = entry.needs == Needs::Endurance || entry.subject == Subject::Ecosystem;
+        let limit = TEST_TIMEOUT * (1 + u32::from(is_long)) + test.idle_time;
         let outcome = match tokio::time::timeout(limit, (entry.run)(test)).await {
             Ok(outcome) => outcome,
             Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),

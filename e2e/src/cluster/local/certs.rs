@@ -51,6 +51,7 @@ pub fn create() -> Result<()> {
         API_SERVICE,
     ];
     authority.pair("apiserver", "kube-apiserver", None, &names)?;
+    authority.pair("aggregator", "aggregator", None, &[])?;
     authority.pair(
         "apiserver-to-kubelet",
         "kube-apiserver-kubelet-client",

@@ -7,7 +7,6 @@ use crate::cluster::bucket;
 use crate::cluster::local::Frozen;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
-use crate::tests::recovery::velero::{KINDS, restored};
 use crate::tests::support::load::{Ledger, Load};
 use anyhow::{Context, Result, ensure};
 use crds::conditions::message;
@@ -22,7 +21,7 @@ use tempfile::TempDir;
 
 pub const STORE: &str = "store";
 /// A recovery watches its predecessor for two minutes, and then waits for a seal.
-const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 
 /// A store's manifest, with a bucket of its own that can be taken away.
 pub struct Git<'a> {
@@ -110,7 +109,7 @@ impl<'a> Git<'a> {
 }
 
 /// Runs tasks until the bucket has them. Returns the store's cluster id too.
-async fn fill(store: &Store, namespace: &str) -> Result<(Ledger, String)> {
+pub async fn fill(store: &Store, namespace: &str) -> Result<(Ledger, String)> {
     let load = Load::start(store, namespace).await?;
     load.await_creates(200).await?;
     let ledger = load.finish().await?;
@@ -177,43 +176,6 @@ pub async fn same_manifest_recovers(test: TestContext) -> Result<()> {
         Reason::PredecessorFound,
     )
     .await
-}
-
-/// Velero's default without volume snapshots: every object returns, pods and Secrets too, but the volumes are blank.
-pub async fn restored_without_data(test: TestContext) -> Result<()> {
-    let git = Git::new(&test, 3).await?;
-    let store = git.sync().await?;
-    store.ready(3, READY_TIMEOUT).await?;
-    let (ledger, lost) = fill(&store, "load").await?;
-    let selector = format!("--selector={}={STORE}", label::CLUSTER);
-    let saved: Value =
-        serde_json::from_str(&test.kubectl(&["get", KINDS, &selector, "-o=json"]).await?)?;
-    git.lose_namespace().await?;
-    let mut objects = Vec::from_iter(
-        saved["items"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(restored),
-    );
-    for spec in objects
-        .iter_mut()
-        .filter_map(|it| it.get_mut("spec")?.as_object_mut())
-    {
-        spec.remove("volumeName");
-    }
-    test.apply(&json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())
-        .await?;
-    let store = git.sync().await?;
-    let status = store
-        .ready(3, RECOVERY_TIMEOUT)
-        .await?
-        .status
-        .unwrap_or_default();
-    ensure!(status.identity.is_some_and(|it| it.cluster_id != lost));
-    ledger
-        .check(&store.client().await?.with_deadline(READY_TIMEOUT))
-        .await
 }
 
 /// The first site is a member that keeps running where the operator cannot see it.

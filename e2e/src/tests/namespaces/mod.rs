@@ -1,6 +1,6 @@
 //! TaskStoreNamespace: queues and schedules as a resource.
 
-mod declared;
+pub mod declared;
 pub mod operator;
 pub mod team;
 pub mod validation;

@@ -146,8 +146,7 @@ pub async fn crd_missing(test: TestContext) -> Result<()> {
     test.cluster
         .kubectl_feed(&create, &restored(&crd).to_string())
         .await?;
-    test.kubectl(&["wait", CRD, "--for=condition=Established"])
-        .await?;
+    test.await_crds(CRD).await?;
     apply(&test, &spec(&store?.name), Reason::Applied)
         .await
         .map(drop)

@@ -10,15 +10,13 @@ use crate::tests::backup::restore::await_shipped;
 use crate::tests::recovery::quorum_loss::HELD_NAMESPACE;
 use crate::tests::security::ca_rotation::containers;
 use crate::tests::security::rbac::{TOKEN_DIR, audience, token_file};
+use crate::tests::support::poll::poll;
 use anyhow::{Context, Result, ensure};
 use crds::conditions::is_true;
 use crds::names::{self, CLIENT_PORT};
 use crds::{ConditionType, Reason};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 use taskstore_api::{TaskStoreClient, v1};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub async fn cluster_wide(test: TestContext) -> Result<()> {
     with_teams(&test, async |team, neighbour| {
@@ -40,23 +38,12 @@ async fn with_teams(
     test: &TestContext,
     body: impl AsyncFnOnce(&TestContext, &TestContext) -> Result<()>,
 ) -> Result<()> {
-    let [team, neighbour] = ["team", "neighbour"].map(|suffix| TestContext {
-        namespace: format!("{}-{suffix}", test.namespace),
-        ..test.clone()
-    });
-    for it in [&team, &neighbour] {
-        test.kubectl(&["create", "namespace", &it.namespace])
-            .await?;
-    }
+    let (team, neighbour) = (
+        test.sibling("team").await?,
+        test.sibling("neighbour").await?,
+    );
     let outcome = body(&team, &neighbour).await;
-    let delete = [
-        "delete",
-        "namespace",
-        "--wait=false",
-        &team.namespace,
-        &neighbour.namespace,
-    ];
-    outcome.and(test.kubectl(&delete).await.map(drop))
+    outcome.and(tokio::try_join!(team.delete_namespace(), neighbour.delete_namespace()).map(drop))
 }
 
 async fn scenario(test: &TestContext, team: &TestContext, neighbour: &TestContext) -> Result<()> {
@@ -195,7 +182,7 @@ async fn drift(billing: &Billing) -> Result<()> {
         .0
         .delete_schedule(v1::DeleteScheduleRequest { namespace, name })
         .await?;
-    poll("drift is corrected", || async {
+    poll("drift is corrected", READY_TIMEOUT, || async {
         ensure!(billing.rules("invoices").await?.0 == 10);
         billing
             .schedule("nightly")
@@ -281,20 +268,10 @@ async fn create_from_app(team: &TestContext, id: &str) -> Result<()> {
         "--id",
         id,
     ];
-    poll("the app connects", || async {
+    poll("the app connects", READY_TIMEOUT, || async {
         team.kubectl(&create).await.map(drop)
     })
     .await
-}
-
-async fn poll<F: Future<Output = Result<()>>>(what: &str, check: impl Fn() -> F) -> Result<()> {
-    let start = Instant::now();
-    loop {
-        match check().await {
-            Err(_) if start.elapsed() < READY_TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
-            outcome => return outcome.with_context(|| format!("{what}: timed out")),
-        }
-    }
 }
 
 /// The team's store namespace.

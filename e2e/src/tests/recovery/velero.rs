@@ -14,7 +14,7 @@ use kube::api::{Api, ListParams};
 use serde_json::{Value, json};
 
 /// In the order in which they are restored.
-pub const KINDS: &str = "pvc,serviceaccount,secret,service,configmap,pod,pdb";
+const KINDS: &str = "pvc,serviceaccount,secret,service,configmap,pod,pdb";
 
 pub async fn with_pods(test: TestContext) -> Result<()> {
     let (store, load) = loaded(&test, 3).await?;

@@ -5,3 +5,4 @@ pub mod fixtures;
 pub mod history;
 pub mod load;
 pub mod offline;
+pub mod poll;

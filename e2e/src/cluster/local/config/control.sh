@@ -19,6 +19,10 @@ supervise kube-apiserver "$STATE/bin/kube-apiserver" \
   --enable-admission-plugins=NodeRestriction --kubelet-preferred-address-types=InternalIP \
   --kubelet-certificate-authority="$PKI/ca.crt" \
   --kubelet-client-certificate="$PKI/apiserver-to-kubelet.crt" --kubelet-client-key="$PKI/apiserver-to-kubelet.key" \
+  --requestheader-client-ca-file="$PKI/ca.crt" --requestheader-allowed-names=aggregator \
+  --requestheader-username-headers=X-Remote-User --requestheader-group-headers=X-Remote-Group \
+  --requestheader-extra-headers-prefix=X-Remote-Extra- \
+  --proxy-client-cert-file="$PKI/aggregator.crt" --proxy-client-key-file="$PKI/aggregator.key" \
   --audit-policy-file="$STATE/config/audit.yaml" --audit-log-path="$MACHINE_DIR/logs/audit.log" \
   --allow-privileged=true --profiling=false
 

@@ -1,0 +1,13 @@
+//! Follows the manual with the real controllers of other projects. `cargo verify ecosystem` runs these tests.
+
+mod argo_cd;
+pub mod cert_manager;
+mod controllers;
+mod flux;
+pub mod gitops;
+pub mod helm;
+pub mod keda;
+mod manual;
+pub mod prometheus;
+mod repository;
+pub mod velero;
