@@ -65,7 +65,7 @@ impl Store for Session {
             }
             Write::PauseQueue(it) => Object::Queue(client.pause_queue(it).await?),
             Write::ResumeQueue(it) => Object::Queue(client.resume_queue(it).await?),
-            Write::SetSchedule(it) => Object::Schedule(client.set_schedule(it).await?),
+            Write::SetSchedule(it) => Object::Schedule(client.set_schedule(*it).await?),
             Write::DeleteSchedule(it) => client.delete_schedule(it).await.map(|_| Object::None)?,
         })
     }

@@ -3,6 +3,7 @@
 mod access;
 mod access_file;
 mod admin;
+mod apply_namespace;
 mod audit;
 mod azure;
 mod backup;

@@ -129,7 +129,7 @@ impl Store for Namespace {
             Write::SetQueue(it) => self.call(it).await.map(Object::Queue),
             Write::PauseQueue(it) => self.call(it).await.map(Object::Queue),
             Write::ResumeQueue(it) => self.call(it).await.map(Object::Queue),
-            Write::SetSchedule(it) => self.call(it).await.map(Object::Schedule),
+            Write::SetSchedule(it) => self.call(*it).await.map(Object::Schedule),
             Write::DeleteSchedule(it) => self.call(it).await.map(|_| Object::None),
         }
     }

@@ -57,7 +57,7 @@ impl Item {
         let mut writes = plan.writes.iter().cloned();
         let validated = writes.try_for_each(|write| match write {
             Write::SetQueue(request) => validate(request, store.level()),
-            Write::SetSchedule(request) => validate(request, store.level()),
+            Write::SetSchedule(request) => validate(*request, store.level()),
             Write::PauseQueue(_) | Write::ResumeQueue(_) | Write::DeleteSchedule(_) => Ok(()),
         });
         validated.and(plan.conflict.clone()).map_err(S::error)?;

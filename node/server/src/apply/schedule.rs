@@ -79,7 +79,7 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
     };
     Plan {
         changes,
-        writes: vec![Write::SetSchedule(set)],
+        writes: vec![Write::SetSchedule(set.into())],
         ..unchanged(Object::Schedule(after))
     }
 }

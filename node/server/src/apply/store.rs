@@ -35,7 +35,7 @@ pub enum Write {
     SetQueue(v1::SetQueueRequest),
     PauseQueue(v1::PauseQueueRequest),
     ResumeQueue(v1::ResumeQueueRequest),
-    SetSchedule(v1::SetScheduleRequest),
+    SetSchedule(Box<v1::SetScheduleRequest>),
     DeleteSchedule(v1::DeleteScheduleRequest),
 }
 
