@@ -69,9 +69,7 @@ async fn restore(test: &TestContext, home: &TestContext, excluded: &[&str]) -> R
         bundle["data"]["ca.crt"] == store.ca_pem().await?,
         "the restored CA has stayed"
     );
-    Ok(std::fs::remove_dir_all(
-        bucket::dir().join(&home.namespace),
-    )?)
+    Ok(())
 }
 
 async fn start(controllers: &mut Controllers) -> Result<()> {
