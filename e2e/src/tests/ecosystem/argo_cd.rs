@@ -76,7 +76,7 @@ pub async fn start(controllers: &mut Controllers) -> Result<()> {
 
 /// Returns the manual's Application, with a finalizer, as Argo CD's UI and CLI add when they delete one.
 pub fn application(test: &TestContext, repository: &Repository, name: &str) -> Result<Value> {
-    let mut application = manifest(test, "gitops.md", "Application")?;
+    let mut application = manifest(test, "gitops.md", "kind: Application")?;
     application["metadata"] =
         json!({"name": name, "finalizers": ["resources-finalizer.argocd.argoproj.io"]});
     application["spec"]["source"]["repoURL"] = json!(repository.url);

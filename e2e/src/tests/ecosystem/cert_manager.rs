@@ -32,7 +32,7 @@ async fn renew(test: &TestContext, controllers: &mut Controllers) -> Result<()> 
         .join("cert-manager");
     controllers.start(binary, "", &[])?;
     let object = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "cert-manager.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
-    let mut server = manifest(test, "access.md", "Certificate")?;
+    let mut server = manifest(test, "access.md", "kind: Certificate")?;
     let (issuer, secret) = (
         server["spec"]["issuerRef"].clone(),
         server["spec"]["secretName"].clone(),

@@ -105,7 +105,7 @@ async fn run_store(test: &TestContext, controllers: &mut Controllers, tool: Tool
         }
         Tool::Flux => {
             flux::start(controllers, &repository).await?;
-            let mut kustomization = manifest(test, "gitops.md", "Kustomization")?;
+            let mut kustomization = manifest(test, "gitops.md", "kind: Kustomization")?;
             kustomization["metadata"] = json!({"name": APP});
             kustomization["spec"]["interval"] = json!("15s");
             kustomization
@@ -169,7 +169,10 @@ async fn run_store(test: &TestContext, controllers: &mut Controllers, tool: Tool
 
 /// Returns the manual's store first, then its queues, and what it needs.
 async fn objects(test: &TestContext, small: &Value, tool: Tool) -> Result<Vec<Value>> {
-    let mut store = manifest(test, "gitops.md", "TaskStoreCluster")?;
+    let mut store = manifest(test, "gitops.md", "whenRecreated: Restore")?;
+    store["apiVersion"] = json!("taskstore.dev/v1alpha1");
+    store["kind"] = json!("TaskStoreCluster");
+    store["metadata"]["name"] = json!(STORE);
     let spec = &mut store["spec"];
     spec["image"] = json!(images::product().await?.node.reference);
     spec["storage"] = small["storage"].clone();
@@ -178,7 +181,7 @@ async fn objects(test: &TestContext, small: &Value, tool: Tool) -> Result<Vec<Va
         json!({"requests": {"cpu": "20m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}});
     spec["autoscaling"] = json!({"maxMemory": "1Gi"});
     let protected = store["metadata"]["annotations"].clone();
-    let queues = manifest(test, "gitops.md", "TaskStoreNamespace")?;
+    let queues = manifest(test, "gitops.md", "kind: TaskStoreNamespace")?;
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": test.namespace, "annotations": protected}});
     let mut secrets = bucket::secrets(&test.namespace)?;
     for secret in &mut secrets {

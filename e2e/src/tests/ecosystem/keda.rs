@@ -40,7 +40,7 @@ pub async fn scales_workers(test: TestContext) -> Result<()> {
 async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> {
     let mut store = test.ready_store("demo", 1).await?;
     start(test, controllers, &store).await?;
-    let mut scaled = manifest(test, "queues.md", "ScaledObject")?;
+    let mut scaled = manifest(test, "queues.md", "kind: ScaledObject")?;
     scaled["spec"]["pollingInterval"] = json!(1);
     scaled["spec"]["cooldownPeriod"] = json!(COOLDOWN.as_secs());
     test.apply_all(&[workers(), scaled.clone()]).await?;
@@ -50,7 +50,7 @@ async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> 
     let tokens = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tokens"}, "stringData": {"keda": keda, "own": own}});
     test.apply_all(&[
         tokens,
-        manifest(test, "queues.md", "TriggerAuthentication")?,
+        manifest(test, "queues.md", "kind: TriggerAuthentication")?,
     ])
     .await?;
     let rules = json!([
