@@ -37,7 +37,12 @@ async fn serves_nobody(cluster: &Cluster, index: usize) {
     let client = cluster.client(&[index]);
     let client = client.with_deadline(Duration::from_secs(2));
     let rejected = client.create(create("stale")).await.unwrap_err();
-    assert_eq!(rejected.reason(), "NOT_READY", "{rejected}");
+    // The deadline may interrupt the last attempt, which makes the outcome unknown.
+    let was_interrupted = rejected.message.ends_with("has not caught up yet");
+    assert!(
+        rejected.reason() == "NOT_READY" || was_interrupted,
+        "{rejected}"
+    );
     let status = cluster.status(index).await;
     assert!(!status.ready && status.raft.is_none_or(|raft| !raft.leads));
 }
