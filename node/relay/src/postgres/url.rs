@@ -84,13 +84,14 @@ fn parse(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Url, Ur
     }
     let host = url.find('@').unwrap_or(0);
     let (base, query) = url.split_at(url[host..].find('?').map_or(url.len(), |at| host + at));
-    let (mut tls, mut mode, mut schema) = (Tls::default(), "prefer", None);
+    let set = |name| variable(name).filter(|it| !it.is_empty());
+    let inherited = set("PGSSLMODE");
+    let (mut tls, mut schema) = (Tls::default(), None);
+    let mut mode = inherited.as_deref().unwrap_or("prefer");
     let (mut is_strict, mut others) = (false, Vec::new());
     let decoded = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
     for parameter in query.trim_start_matches('?').split_terminator('&') {
         match parameter.split_once('=').unwrap_or_default() {
-            ("sslmode", "allow") => mode = "prefer",
-            ("sslmode", "no-verify") => mode = "require",
             ("sslmode", value) => mode = value,
             ("ssl", "true") if mode.starts_with("verify") => {}
             ("ssl", "true") => mode = "require",
@@ -110,10 +111,13 @@ fn parse(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Url, Ur
             _ => others.push(parameter.to_owned()),
         }
     }
+    tls.key = tls.key.or(set("PGSSLKEY").map(Into::into));
     // For Prisma, `sslcert` is the server's CA.
     if tls.key.is_none() && tls.root.is_none() {
         tls.root = tls.certificate.take();
     }
+    tls.root = tls.root.or(set("PGSSLROOTCERT").map(Into::into));
+    tls.certificate = tls.certificate.or(set("PGSSLCERT").map(Into::into));
     let parsed = format!("{base}?{}", others.join("&")).parse();
     let mut config: Config = parsed.map_err(|error: tokio_postgres::Error| {
         UrlError::Invalid(error.source().unwrap_or(&error).to_string())
@@ -130,7 +134,7 @@ fn parse(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Url, Ur
     })
 }
 
-/// Takes a missing user, password or host from the environment. The driver's default user is that of the process.
+/// Takes a missing user, password, database or host from the environment. The driver's default user is that of the process.
 fn complete(
     config: &mut Config,
     variable: impl Fn(&str) -> Option<String>,
@@ -144,6 +148,11 @@ fn complete(
         && let Some(password) = variable("PGPASSWORD")
     {
         config.password(password);
+    }
+    if config.get_dbname().is_none()
+        && let Some(database) = variable("PGDATABASE").filter(|it| !it.is_empty())
+    {
+        config.dbname(database);
     }
     if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
         let hosts = variable("PGHOST");
@@ -161,6 +170,11 @@ fn complete(
 
 /// Follows libpq: any `sslrootcert` enables verification.
 fn security(sslmode: &str, tls: &Tls) -> Result<(SslMode, Verify), UrlError> {
+    let sslmode = match sslmode {
+        "allow" => "prefer",
+        "no-verify" => "require",
+        other => other,
+    };
     Ok(match (sslmode, tls.root.is_some()) {
         ("disable", _) => (SslMode::Disable, Verify::Nothing),
         ("prefer", false) => (SslMode::Prefer, Verify::Nothing),
@@ -170,8 +184,7 @@ fn security(sslmode: &str, tls: &Tls) -> Result<(SslMode, Verify), UrlError> {
         // Anybody can get a certificate from a public CA, so the name must match too.
         ("prefer" | "require" | "verify-ca" | "verify-full", _) => (SslMode::Require, Verify::Full),
         _ => {
-            let reason =
-                "sslmode must be disable, allow, prefer, require, verify-ca or verify-full";
+            let reason = "sslmode or PGSSLMODE must be disable, allow, prefer, require, verify-ca or verify-full";
             return Err(invalid(reason));
         }
     })
@@ -233,6 +246,34 @@ mod tests {
                 (mode, verify),
                 "{query}"
             );
+        }
+    }
+
+    #[test]
+    fn the_environment_supplies_what_the_url_omits() {
+        let variables = [
+            ("PGSSLMODE", "verify-full"),
+            ("PGSSLROOTCERT", "/env/ca"),
+            ("PGSSLCERT", "/env/crt"),
+            ("PGSSLKEY", "/env/key"),
+            ("PGDATABASE", "env"),
+        ];
+        let variable = |name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.to_owned());
+        let own = "/url?sslmode=verify-ca&sslrootcert=/url/ca&sslcert=/url/crt&sslkey=/url/key";
+        for (rest, source, verify) in [
+            ("", "env", Verify::Full),
+            ("?ssl=true", "env", Verify::Full),
+            (own, "url", Verify::Ca),
+        ] {
+            let Url { config, tls, .. } =
+                super::parse(&format!("postgres://db{rest}"), variable).unwrap();
+            assert_eq!(
+                (config.get_ssl_mode(), tls.verify),
+                (SslMode::Require, verify)
+            );
+            assert_eq!(config.get_dbname(), Some(source));
+            let files = ["ca", "crt", "key"].map(|it| Some(format!("/{source}/{it}").into()));
+            assert_eq!([tls.root, tls.certificate, tls.key], files);
         }
     }
 
