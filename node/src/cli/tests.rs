@@ -119,6 +119,26 @@ fn every_released_flag_is_still_accepted() {
     assert!(new.is_empty(), "add these to released-flags.txt: {new:?}");
 }
 
+/// An unset shell variable must not select every task.
+#[test]
+fn an_empty_filter_is_rejected() {
+    for flag in [
+        "--kind",
+        "--group",
+        "--error",
+        "--fingerprint",
+        "--state",
+        "--since",
+        "--before",
+    ] {
+        let delete = |value| {
+            Cli::try_parse_from(["taskstore", "task", "delete", "--queue", "q", flag, value])
+        };
+        let error = delete("").map(drop).unwrap_err().to_string();
+        assert!(error.contains(flag), "{error}");
+    }
+}
+
 #[test]
 fn an_alias_means_the_same_as_the_documented_name() {
     const MINUTE: &str = "1970-01-01T00:01Z";

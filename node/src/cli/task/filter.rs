@@ -17,13 +17,13 @@ pub struct Filter {
     #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = state_parser())]
     state: Vec<i32>,
     /// Only tasks of this kind.
-    #[arg(long)]
+    // The API reads an empty value as "any", so an unset shell variable would select every task.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     kind: Option<String>,
     /// Only tasks that have all of these labels.
     #[arg(long, value_delimiter = ',')]
     label: Vec<String>,
     /// Only tasks in this group.
-    // The API reads an empty value as "any", so an unset shell variable would select every task.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
     /// Only tasks that finished since then: an age such as 24h, or a timestamp such as 2026-01-31T08:00Z. For an
