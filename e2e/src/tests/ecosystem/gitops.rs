@@ -134,6 +134,8 @@ async fn run_store(test: &TestContext, controllers: &mut Controllers, tool: Tool
     let is_recovered =
         |status: &Value| status["restored"]["parent"]["clusterId"] == lost.cluster_id;
     let cluster = format!("taskstorecluster/{STORE}");
+    test.await_status(&cluster, RECOVERY_TIMEOUT, |_| true)
+        .await?;
     test.await_status(&cluster, RECOVERY_TIMEOUT, is_recovered)
         .await?;
     let generation = store.ready(3, RECOVERY_TIMEOUT).await?.metadata.generation;
