@@ -80,6 +80,21 @@ spec:
             summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the storage limit of namespace {{ . }}{{ else }}its capacity for tasks, payloads or records{{ end }}." }}
             description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, raise spec.quotas or spec.storage.size, or split the store. After a split, delete the old copy of the moved namespaces.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreNearlyFull") }}
+        # A member may find damage before its first scrape, when `increase` has nothing to compare with.
+        - alert: TaskStorePayloadsLost
+          expr: sum by (namespace, taskstore_dev_cluster) (increase(taskstore_payloads_lost_total[1h]) > 0 or (taskstore_payloads_lost_total > 0 unless taskstore_payloads_lost_total offset 1h))
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "dead-lettered tasks whose payloads are damaged on every member." }}
+            description: These tasks cannot be retried. Create them again, and check the disks.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStorePayloadsLost") }}
+        - alert: TaskStorePayloadsDamaged
+          expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_damaged_payloads > 0 or increase(taskstore_payloads_repaired_total[1h]) > 0 or (taskstore_payloads_repaired_total > 0 unless taskstore_payloads_repaired_total offset 1h))
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "found damaged payloads on the disk of {{ $labels.pod }}." }}
+            description: The member repairs them from other copies. Replace it if this happens again.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStorePayloadsDamaged") }}
         # The counter is replicated, so `increase` would count it again on each member that restarts and catches up.
         - alert: TaskStoreEvicting
           expr: max by (namespace, taskstore_dev_cluster, what) (taskstore_evicted_total) - max by (namespace, taskstore_dev_cluster, what) (max_over_time(taskstore_evicted_total[15m] offset 15m)) > 0

@@ -46,6 +46,7 @@ pub enum Fault {
     DiskError,
     DiskFull,
     LoseVolume,
+    DamagedPayloads,
     ClockJump,
     BucketOutage,
     SlowBucket,
@@ -283,6 +284,7 @@ impl Faults {
                     .for_each(|it| it.state().capacity_bytes = None);
             }
             Fault::LoseVolume => self.lose_volume(store, &nodes[..1]),
+            Fault::DamagedPayloads => self.damage_payloads(store, &nodes[..1]),
             Fault::ClockJump => {
                 let ms_max = pick(&[1_000, 60_000, 3_600_000]);
                 let jump = |it: &Machine| it.set_clock_offset_ms(fastrand::i64(-ms_max..ms_max));
@@ -455,6 +457,22 @@ impl Faults {
         }
         off_for.await;
         bring_up(&nodes, Machine::power_on);
+    }
+
+    /// Damages the payload files of a member, if the store has enough others to repair them.
+    fn damage_payloads(&self, store: &Store, nodes: &[Rc<Node>]) {
+        let mut lost = self.lost_volumes.borrow_mut();
+        if lost.contains(&store.name) || store.replicas() < 3 || !store.is_settled() {
+            return;
+        }
+        let is_done = Cell::new(false);
+        self.of_pods(nodes, |pod| {
+            (!is_done.get() && pod.volume.damage_payloads()).then(|| {
+                say!("payloads are damaged on the volume of {}", pod.key.name);
+                is_done.set(true);
+            })
+        });
+        lost.extend(is_done.get().then_some(store.name));
     }
 
     /// Corrupts or deletes the volume of a member, if the store has enough others.

@@ -264,3 +264,19 @@ tests:
           - {labels: '{alertname="TaskStoreQuorumLost", taskstore_dev_cluster="lost"}', value: 1}
           - {labels: '{alertname="TaskStoreBackupConflict", taskstore_dev_cluster="empty"}', value: 1}
           - {labels: '{alertname="TaskStoreNotRecoverable", taskstore_dev_cluster="expired"}', value: 1}
+  - name: damaged payloads alert for an hour, even if they were found before the first scrape
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x120}
+      - {series: 'taskstore_payloads_lost_total{taskstore_dev_cluster="early",pod="early-1"}', values: 2x120}
+      - {series: 'taskstore_payloads_lost_total{taskstore_dev_cluster="fine",pod="fine-1"}', values: 0x120}
+      - {series: 'taskstore_payloads_repaired_total{taskstore_dev_cluster="late",pod="late-1"}', values: 0x10 3x110}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TaskStorePayloadsLost", taskstore_dev_cluster="early"}', value: 1}
+          - {labels: '{alertname="TaskStorePayloadsDamaged", taskstore_dev_cluster="late"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 100m
+        exp_samples: []

@@ -162,6 +162,7 @@ async fn run_lifecycle(
         member.buffers.long_polls,
     ));
     service.monitor_capacity(metrics.clone(), capacity::measure(&member.config, &log));
+    service.repair_payloads(log.clone(), metrics.clone());
     if let Some(client_tls) = ports.client_tls.clone() {
         tokio::spawn(access::run(opened.store.rules(), client_tls));
     }

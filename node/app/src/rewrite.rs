@@ -62,7 +62,7 @@ async fn rewrite_and_inspect(
         let former = FormerMember::read(&home, stamp, &before).await?;
         let base = former.snapshot();
         match former.rewrite_for(member, volume).await {
-            Err(StartError::Io(full)) if full.kind() == ErrorKind::StorageFull => {
+            Err(StartError::Io(full)) if storage::files::is_full(&full) => {
                 let free_space = move || {
                     tracing::warn!("the disk is full; deleting files that can be rebuilt");
                     storage::rewrite::free_space(&home, base.as_ref())

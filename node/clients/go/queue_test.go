@@ -45,4 +45,6 @@ func TestFiltersReachTheStore(t *testing.T) {
 		filter.Queue = numbers.Name()
 		equal(t, try(s.Act(ctx, ActionDelete, filter)).or(t), 0)
 	}
+	_, err := s.Act(ctx, ActionDelete, Filter{Queue: numbers.Name(), Labels: []string{}})
+	equal(t, hasReason(err, "INVALID_FIELD"), true)
 }

@@ -132,7 +132,8 @@ const (
 	ActionDelete Action = "DELETE"
 )
 
-// Filter selects the tasks in a queue that match all given fields.
+// Filter selects the tasks in a queue that match all given fields. A zero value, such as an empty Kind, matches every
+// task.
 type Filter struct {
 	Queue string
 	// States defaults to StateDiscarded for ActionRun, and otherwise to every state that the action applies to.
@@ -148,6 +149,9 @@ type Filter struct {
 
 // Act retries, cancels or deletes all matching tasks, and returns their number.
 func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, error) {
+	if filter.States != nil && len(filter.States) == 0 || filter.Labels != nil && len(filter.Labels) == 0 {
+		return 0, errorf("INVALID_FIELD", "States and Labels must not be empty: that would select every task")
+	}
 	r := post("/tasks:act", &v1.ActRequest{Action: v1.Enum(action), Filter: &v1.Filter{
 		Queue:            filter.Queue,
 		States:           convert[v1.Enum](filter.States),

@@ -64,6 +64,9 @@ const WaitRate Wait = "RATE"
 // Other tasks are ahead in the queue.
 const WaitTurn Wait = "TURN"
 
+// The namespace is full, and has no space for another lease until a running task ends.
+const WaitCapacity Wait = "CAPACITY"
+
 // Options are the options of a new task. All are optional.
 type Options struct {
 	// Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new

@@ -18,7 +18,7 @@ impl Level {
     /// The highest level that has been released. A higher one may still change.
     pub const FROZEN: Level = Level(7);
     /// The highest level that this version supports.
-    pub const LATEST: Level = Level(7);
+    pub const LATEST: Level = Level(8);
     /// From this level on, a store keeps its level after an upgrade, so that the upgrade can be reverted.
     pub const FIRST_HELD: Level = Level(6);
 
@@ -132,4 +132,9 @@ features! {
     7 Checkpoints            "Payloads are written once, to payload files. Before, into every snapshot.";
     7 StaleLogSectors        "A reused log segment keeps its old sectors until they are overwritten. Before, it was zeroed.";
     7 CrashIsolation         "A worker runs only one task at a time whose leases have expired repeatedly.";
+
+    8 OutcomeTiers           "Outcomes of transactions leave room for workers. Before, any could use up the workers' share.";
+    8 EvictOldFirst          "A namespace loses recent tasks last in all its queues. Before, only within the largest.";
+    8 ExpirationErrors       "Every lease expiration is recorded as an error. Before, only the last.";
+    8 LostPayloads           "A task whose payload no member has intact is dead-lettered.";
 }

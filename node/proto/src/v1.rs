@@ -3406,6 +3406,8 @@ pub enum Wait {
     Rate = 8,
     /// Other tasks are ahead in the queue.
     Turn = 9,
+    /// The namespace is full, and has no space for another lease until a running task ends.
+    Capacity = 10,
 }
 impl Wait {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3424,6 +3426,7 @@ impl Wait {
             Self::GroupLimit => "WAIT_GROUP_LIMIT",
             Self::Rate => "WAIT_RATE",
             Self::Turn => "WAIT_TURN",
+            Self::Capacity => "WAIT_CAPACITY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3439,6 +3442,7 @@ impl Wait {
             "WAIT_GROUP_LIMIT" => Some(Self::GroupLimit),
             "WAIT_RATE" => Some(Self::Rate),
             "WAIT_TURN" => Some(Self::Turn),
+            "WAIT_CAPACITY" => Some(Self::Capacity),
             _ => None,
         }
     }

@@ -10,11 +10,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::error::Problem;
-use crate::json::JsonMessage;
 use service::request::Response;
 use state::commands::Outcome;
 
-const TARGET: &str = "audit";
+pub const TARGET: &str = "audit";
 /// A longer list ends with the number of items left out.
 const ITEMS_MAX: usize = 20;
 const DENIALS_MAX: u64 = 10;
@@ -37,7 +36,7 @@ impl Sender {
 /// disconnected.
 pub struct AuditEntry {
     sender: Sender,
-    action: &'static str,
+    action: String,
     request: Value,
     tasks: Option<u64>,
     /// `None` for a denial, which has its own line.
@@ -45,8 +44,7 @@ pub struct AuditEntry {
 }
 
 impl AuditEntry {
-    pub fn new(sender: Sender, action: &'static str, request: JsonMessage) -> AuditEntry {
-        let mut request = json!(request);
+    pub fn new(sender: Sender, action: String, mut request: Value) -> AuditEntry {
         shorten(&mut request);
         AuditEntry {
             sender,
@@ -84,7 +82,7 @@ impl Drop for AuditEntry {
             target: TARGET,
             caller = self.sender.name(),
             address = self.sender.address.map(display),
-            action = self.action,
+            action = self.action.as_str(),
             result,
             tasks = self.tasks,
             request = %escape(&self.request.to_string()),

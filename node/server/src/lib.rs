@@ -16,7 +16,7 @@ pub mod error;
 
 pub mod json;
 
-mod audit;
+pub mod audit;
 pub mod auth;
 pub mod net;
 

@@ -11,6 +11,7 @@ use state::commands::{
     Command, Condition, Effect, EffectTarget, HeldLease, ScheduleChange, Target, Write,
 };
 use state::model::{AccessPolicy, Caller, Denial, Name, Permission, Scope, queue_of_schedule, sqs};
+use state::query::Criteria;
 
 /// Checks `permission`, which the operation requires, and attaches the caller if the state has more to check.
 pub fn authorize(
@@ -40,6 +41,24 @@ pub fn authorize(
         true => request,
         false => request.with_caller(caller.clone()),
     })
+}
+
+/// The namespace and the queues whose SQS records a transaction changes. That needs `Manage`, whatever the operation.
+pub fn managed_queues(request: &Request) -> Option<(&Name, Vec<Name>)> {
+    let Request::WriteRecords { write, .. } = request else {
+        return None;
+    };
+    let queues =
+        Vec::from_iter(
+            write
+                .effects
+                .iter()
+                .filter_map(|effect| match effect.rule().target() {
+                    EffectTarget::Record(key) => sqs::ATTRIBUTES.queue(key),
+                    EffectTarget::NewTask { .. } | EffectTarget::HeldTask { .. } => None,
+                }),
+        );
+    (!queues.is_empty()).then_some((&write.namespace, queues))
 }
 
 struct Requirements {
@@ -176,7 +195,15 @@ impl Requirements {
                 self.require(permission, scope);
             }
             Request::Local(LocalRequest::Search { search, .. }) => {
-                self.queue(&search.namespace, &search.filter.queue)
+                self.queue(&search.namespace, &search.filter.queue);
+                // Even the count of an action tells whether a task matches.
+                if search.criteria != Criteria::default() {
+                    let queue = search.filter.queue.clone();
+                    self.require(
+                        Permission::Read,
+                        Scope::Queue(search.namespace.clone(), queue),
+                    );
+                }
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
             Request::ListNamespaces { .. } => {
@@ -185,6 +212,7 @@ impl Requirements {
             Request::ListMembers
             | Request::GetTime
             | Request::GetBudgets
+            | Request::GetPayloads(_)
             | Request::GetRevision => self.require(permission, Scope::Store),
             Request::WithCaller { request, .. } => self.of_request(request),
         }
@@ -243,6 +271,7 @@ impl Requirements {
             | Command::Evict(_)
             | Command::SetBudgets(_)
             | Command::SetQuotas(_)
+            | Command::LosePayloads(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 self.require(permission, Scope::Store)
             }

@@ -53,6 +53,9 @@ const ARRIVALS_MAX: usize = 16_384;
 /// How often disconnected waiters are removed and mispredicted queues are reset.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Waiting claims are served in the order of their ids, so this bit puts one behind all without it.
+const BEHIND_OTHERS: u64 = 1 << 63;
+
 type ClaimResult = Result<Grant, AttemptError>;
 type QueueKey = (Name, Name);
 
@@ -278,6 +281,11 @@ impl Dispatcher {
         } else if waiter.deadline <= Instant::now() {
             waiter.respond(Vec::new(), false);
         } else {
+            // A worker that runs a suspect would keep deferring the next one, which an idle worker could take.
+            let id = match self.state.read(|state| state.defers_suspects(claim)) {
+                true => id | BEHIND_OTHERS,
+                false => id & !BEHIND_OTHERS,
+            };
             self.parked.insert(id, waiter);
             while self.parked.slots() > self.parked_max
                 && let Some(evicted) = self.parked.take_from_fullest_namespace()

@@ -40,7 +40,7 @@ pub fn of_request(request: &Request) -> Level {
         Request::ListQueues(_) | Request::ListMembers => Feature::ClusterLists.level(),
         Request::ListSchedules(_) => Feature::Schedules.level(),
         // Older members return a decoding error, which the sender tolerates.
-        Request::GetTime | Request::GetBudgets => Level::FIRST,
+        Request::GetTime | Request::GetBudgets | Request::GetPayloads(_) => Level::FIRST,
         Request::ListNamespaces { .. } => Feature::Budgets.level(),
         Request::GetRevision => Level::FIRST,
         Request::DeleteQueue { .. } => Feature::DeleteQueue.level(),
@@ -83,6 +83,7 @@ pub fn of_command(command: &Command) -> Level {
             Feature::Takeover.level()
         }
         Command::SetBudgets(_) | Command::SetQuotas(_) => Feature::Budgets.level(),
+        Command::LosePayloads(_) => Feature::LostPayloads.level(),
         Command::Evict(_) => Feature::Eviction.level(),
         Command::WithCaller(inner) => {
             of_command(&inner.command).max(Feature::Authorization.level())

@@ -37,6 +37,7 @@ pub mod pool;
 pub mod proposer;
 mod reader;
 pub mod recent_stats;
+pub mod repair;
 pub mod request;
 pub mod resources;
 mod router;

@@ -52,6 +52,7 @@ gauges! {
     queues: "queues", "Number of queues";
     oldest_available: "oldest_available_seconds", "Age of the oldest available task in any queue";
     payload_bytes: "payload_bytes", "Payload bytes of unfinished tasks, on disk or buffered";
+    damaged_payloads: "damaged_payloads", "Payloads that are damaged on this member's disk and not repaired yet";
     records: "records", "Number of key-value records";
     record_bytes: "record_bytes", "Total size of record keys and values";
     waiters: "waiters", "Long polls waiting on this member, including claims";
@@ -130,6 +131,8 @@ metrics! {
     pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
     pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
     pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Torn, unacknowledged log frames truncated at startup";
+    pub payloads_repaired: Counter = Counter::default(), "payloads_repaired", "Damaged payloads that this member has repaired";
+    pub payloads_lost: Counter = Counter::default(), "payloads_lost", "Tasks that this member has dead-lettered as the leader, because no member had their payloads intact";
     pub snapshots: Counter = Counter::default(), "snapshots", "Snapshots taken";
     pub heartbeats_missed: Counter = Counter::default(), "heartbeats_missed", "Late or missed heartbeats from a leader that remained the leader";
     pub connections_refused: Counter = Counter::default(), "connections_refused", "Client connections closed before their first request";

@@ -14,6 +14,7 @@ use crate::error::{AttemptError, unavailable};
 use crate::gate::{Gate, RequestClass};
 use crate::pool::{Exhausted, Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use crate::recent_stats::RecentStats;
+use crate::repair::Repairs;
 use crate::request::{
     Error, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
 };
@@ -31,6 +32,7 @@ pub struct Reader {
     pub recent: Arc<RecentStats>,
     pub searcher: Arc<Searcher>,
     pub pool: Arc<Pool>,
+    pub repairs: Arc<Repairs>,
 }
 
 impl Reader {
@@ -107,9 +109,10 @@ impl Reader {
             }
             Request::GetRevision => Ok(Response::Revision(self.state.read(State::revision))),
             // Every member serves these itself.
-            Request::ListMembers | Request::GetTime | Request::GetBudgets => {
-                Err(AttemptError::NotLeader)
-            }
+            Request::ListMembers
+            | Request::GetTime
+            | Request::GetBudgets
+            | Request::GetPayloads(_) => Err(AttemptError::NotLeader),
             Request::Write(_)
             | Request::Claim { .. }
             | Request::WriteRecords { .. }
@@ -161,23 +164,45 @@ impl Reader {
         (bytes > SMALL_RESPONSE_BYTES).then(reserve).transpose()
     }
 
-    /// The payloads hold `permit` until the response is encoded.
+    /// The payloads hold `permit` until the response is encoded. A payload is `None` if its task no longer has one, or if
+    /// it is damaged and was not repaired in time.
     pub async fn payloads<'a>(
         &self,
-        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+        tasks: impl ExactSizeIterator<Item = &'a TaskView> + Clone,
         permit: Option<Permit>,
     ) -> Result<Vec<Option<Bytes>>, AttemptError> {
-        let mut payloads = self.state.payloads(tasks).await.map_err(|error| {
-            tracing::warn!(%error, "cannot read payloads");
-            let reason = "cannot read payloads: the member's disk is full";
-            unavailable(UnavailableCause::NotReady, reason)
-        })?;
+        let mut payloads = self
+            .state
+            .payloads(tasks.clone())
+            .await
+            .map_err(unreadable)?;
+        let mut absent = Vec::new();
+        for (task, payload) in tasks.clone().zip(&payloads) {
+            absent.extend(payload.is_none().then_some(task.seq));
+        }
+        absent.retain(|seq| self.has_payload(*seq));
+        if !absent.is_empty() {
+            let is_done = || {
+                absent
+                    .iter()
+                    .all(|seq| !self.state.is_damaged(*seq) || !self.has_payload(*seq))
+            };
+            Box::pin(self.repairs.wait(is_done)).await;
+            payloads = Box::pin(self.state.payloads(tasks))
+                .await
+                .map_err(unreadable)?;
+        }
         if let Some(permit) = permit
             && let Some(first) = payloads.iter_mut().flatten().next()
         {
             *first = permit.attach(std::mem::take(first));
         }
         Ok(payloads)
+    }
+
+    fn has_payload(&self, seq: u64) -> bool {
+        self.state
+            .read(|state| state.tables().payload(seq).is_some())
     }
 
     /// A task whose payload is gone has finished in the meantime and is read again, so that an unfinished task is never
@@ -189,10 +214,27 @@ impl Reader {
         for (view, payload) in tasks.iter_mut().zip(payloads) {
             if let Some(payload) = payload {
                 view.task.payload = payload;
+            } else if self.has_payload(view.seq) {
+                let reason = format!(
+                    "the payload of task {} is damaged, and not repaired yet",
+                    view.task.id
+                );
+                return Err(AttemptError::Final(unavailable(
+                    UnavailableCause::NotReady,
+                    &reason,
+                )));
             } else if let Some(now) = self.state.read(|state| state.get_by_seq(view.seq)) {
                 *view = now;
             }
         }
         Ok(())
     }
+}
+
+pub fn unreadable(error: std::io::Error) -> Error {
+    tracing::warn!(%error, "cannot read payloads");
+    unavailable(
+        UnavailableCause::NotReady,
+        "cannot read payloads: the member's disk is full",
+    )
 }

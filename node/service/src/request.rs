@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
+use crate::repair::PayloadCopy;
 use state::commands::{Action, Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView,
@@ -86,6 +87,8 @@ pub enum Request {
         from: String,
         page_size: u32,
     },
+    /// Reads a member's own copies of payloads, by `seq`. Only peers send it.
+    GetPayloads(Vec<u64>),
     /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
     #[serde(skip)]
     GetRevision,
@@ -230,6 +233,7 @@ impl Request {
             | Request::ListMembers
             | Request::GetTime
             | Request::GetBudgets
+            | Request::GetPayloads(_)
             | Request::ListNamespaces { .. }
             | Request::GetRevision => None,
         }
@@ -297,6 +301,7 @@ pub enum Response {
     Count(v1::CountResponse),
     Failures(v1::ListFailuresResponse),
     EndedLeases(Vec<TaskId>),
+    Payloads(Vec<PayloadCopy>),
     /// The queue afterwards, and how many of its tasks were deleted.
     QueueDeleted {
         outcome: Box<Outcome>,

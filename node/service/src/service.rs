@@ -25,18 +25,19 @@ use crate::metrics::Metrics;
 use crate::peer::reservation::Reservation;
 use crate::pool::Pool;
 use crate::proposer::Proposer;
-use crate::reader::Reader;
+use crate::reader::{Reader, unreadable};
 use crate::recent_stats::{self, RecentStats};
 use crate::request::{Error, Origin, Request, Response, UnavailableCause};
 use crate::resources::{Capacity, Resources};
 use crate::router::Router;
 use crate::searcher::Searcher;
-use crate::{peer, ticker};
+use crate::{peer, repair, ticker};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
 use state::commands::{Command, Outcome};
 use state::model::Level;
+use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 
 pub struct Service {
@@ -107,6 +108,7 @@ impl Service {
             recent,
             searcher: Arc::new(Searcher::new(state.clone())),
             pool: pool.clone(),
+            repairs: Arc::default(),
         };
         let leader = Arc::new(Leader {
             consensus: consensus.clone(),
@@ -167,6 +169,17 @@ impl Service {
     ) {
         let leader = Arc::downgrade(&self.leader);
         tokio::spawn(async move { capacity::run(leader, &metrics, measure).await });
+    }
+
+    /// Repairs damaged payloads, until the service is dropped.
+    pub fn repair_payloads(&self, log: LogStore, metrics: Arc<Metrics>) {
+        let repairs = self.leader.reader.repairs.clone();
+        tokio::spawn(repair::run(
+            Arc::downgrade(&self.leader),
+            repairs,
+            log,
+            metrics,
+        ));
     }
 
     /// Up to a second old. `None` while the store has no budgets.
@@ -280,6 +293,10 @@ impl Service {
                 let budgets = self.leader.capacity.own_budgets();
                 Box::pin(ready(Ok(Response::Budgets(budgets))))
             }
+            (Request::GetPayloads(seqs), _) => Box::pin(async move {
+                let copies = repair::copies(&self.leader.state, &seqs).await;
+                Ok(Response::Payloads(copies.map_err(unreadable)?))
+            }),
             (Request::Local(local), _) => Box::pin(self.local.serve(local, deadline)),
             (request, Origin::Client) => Box::pin(self.router.route(request, deadline)),
             (request, Origin::Peer) => Box::pin(async move {

@@ -172,7 +172,6 @@ impl Job {
                     self.free_log().await;
                 }
                 () = trigger.next() => {
-                    self.store.exit_if_damaged();
                     self.clean_up_if_due(&mut trigger).await;
                     let since = self.due_since.unwrap_or_else(Instant::now);
                     self.due_since = self.is_due().then_some(since);
@@ -190,7 +189,7 @@ impl Job {
 
     fn is_due(&self) -> bool {
         let newest = self.store.snapshots().newest();
-        if newest.is_none() && self.log.is_purged() {
+        if newest.is_none() && self.log.is_purged() || self.store.needs_checkpoint() {
             return true;
         }
         let Ok(disk) = self.log.disk() else {

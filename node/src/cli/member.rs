@@ -25,7 +25,8 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
 
 pub fn serve(config: Config) -> anyhow::Result<ExitCode> {
     let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| format!("info,{}", raft::QUIET).into());
+        .unwrap_or_else(|_| format!("info,{}", raft::QUIET).into())
+        .add_directive(format!("{}=info", server::audit::TARGET).parse()?);
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)

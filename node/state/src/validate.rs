@@ -165,6 +165,19 @@ impl Fields {
         Err(self.invalid(name, constraint))
     }
 
+    /// Checks a time in a filter, where one in another unit would select every task. 0 is unset, and 1 or a very large
+    /// number is the usual way to say "any time".
+    pub fn filter_time_ms(self, name: &str, value: u64) -> Result<(), Invalid> {
+        let unit = match value {
+            2..TIME_MS_MIN => "seconds, or is a duration",
+            1_000_000_000_000_000..4_000_000_000_000_000 => "microseconds",
+            1_000_000_000_000_000_000..4_000_000_000_000_000_000 => "nanoseconds",
+            _ => return Ok(()),
+        };
+        let constraint = format!("must be Unix time in milliseconds, but {value} is in {unit}");
+        Err(self.invalid(name, constraint))
+    }
+
     /// Checks a number for which 0 selects the default.
     fn within(self, name: &str, value: u64, min: u64, max: u64) -> Result<(), Invalid> {
         if value == 0 || (min..=max).contains(&value) {

@@ -40,6 +40,10 @@ impl WritableFile {
         WritableFile::open(step, path, options().create(true).truncate(false))
     }
 
+    pub fn open_existing(step: Step, path: &Path) -> io::Result<WritableFile> {
+        WritableFile::open(step, path, &options())
+    }
+
     fn open(step: Step, path: &Path, how: &OpenOptions) -> io::Result<WritableFile> {
         let file = run_step(step, FileOp::Create(path), || how.open(path))?;
         Ok(WritableFile {
@@ -239,6 +243,14 @@ macro_rules! bail_corrupt {
     };
 }
 pub(crate) use bail_corrupt;
+
+/// Whether a write failed for lack of space. A project quota, which limits some volumes, has its own error.
+pub fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
 
 /// Whether a read failed because data is wrong, missing or unreadable. Other errors may be transient.
 pub fn is_damage(error: &io::Error) -> bool {

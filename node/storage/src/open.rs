@@ -42,7 +42,7 @@ pub async fn load<D: Disk>(
         | Ok(Chosen {
             decision: Decision::Damaged(_),
             ..
-        }) => choose(home, identity, &read, Verification::Full).await?,
+        }) => choose_despite_damage(home, identity, &read).await?,
         chosen => chosen?,
     };
     let fatal = options.hooks.fatal.clone();
@@ -74,6 +74,29 @@ struct Chosen {
     decision: Decision,
     applied: AppliedState,
     scanned: Vec<ScannedSnapshot>,
+}
+
+/// If no checkpoint opens for lack of payload files, starts with their payloads damaged.
+async fn choose_despite_damage<D: Disk>(
+    home: &StoreDir,
+    identity: &Identity,
+    read: &LogRead<D>,
+) -> Result<Chosen, StartError> {
+    let chosen = choose(home, identity, read, Verification::Full).await?;
+    let is_own = read.is_ok() && home.stamp().identity.difference(identity).is_none();
+    if !is_own || !matches!(chosen.decision, Decision::Damaged(_)) {
+        return Ok(chosen);
+    }
+    let (dir, lineage) = (home.snapshots_directory(), identity.lineage());
+    let extended = blocking(move || snapshot::extend_payload_files(&dir, &lineage)).await?;
+    if extended.is_empty() {
+        return Ok(chosen);
+    }
+    let chosen = choose(home, identity, read, Verification::Full).await?;
+    if let Some(base) = chosen.applied.payloads.cold.base() {
+        extended.into_iter().for_each(|seq| base.damage.report(seq));
+    }
+    Ok(chosen)
 }
 
 /// Decides what to start from and loads it, without writing to the volume.

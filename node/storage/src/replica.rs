@@ -98,7 +98,16 @@ impl Replica {
             true => self.take_snapshot(),
             false => self.spill(),
         };
-        stored.map_err(ApplyError::Disk)
+        self.discard_if_damaged(stored).map_err(ApplyError::Disk)
+    }
+
+    /// The bucket has every payload, so a replica starts over instead of repairing one.
+    fn discard_if_damaged(&self, done: io::Result<()>) -> io::Result<()> {
+        let base = self.data.payloads.cold.base();
+        if done.is_err() && base.is_some_and(|it| it.damage.lock().needs_checkpoint) {
+            self.snapshots.discard()?;
+        }
+        done
     }
 
     fn step(&mut self, entry: Entry) -> io::Result<()> {
@@ -156,7 +165,9 @@ impl Replica {
             return Ok(());
         }
         let mut payloads = self.state().tables().payloads();
-        payloads.try_for_each(|payload| self.data.payloads.payload(&payload).map(drop))
+        self.discard_if_damaged(
+            payloads.try_for_each(|payload| self.data.payloads.payload(&payload).map(drop)),
+        )
     }
 
     /// Estimates how much disk space is missing for a store with this state and a log of `log_bytes`.

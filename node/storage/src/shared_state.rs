@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 mod applied;
 mod install;
 mod payloads;
+mod repair;
 mod snapshots;
 #[cfg(any(test, feature = "testing"))]
 mod testing;

@@ -35,6 +35,7 @@ mod tests;
 pub(crate) mod write;
 
 pub use checkpoint::Cleanup;
+pub use damage::{LocalCopy, extend_payload_files};
 pub use export::Export;
 pub use format::{Header, Kind, Position};
 pub(crate) use handle::Content;
@@ -101,11 +102,9 @@ pub fn scan(
     identity: &Lineage,
     verification: Verification,
 ) -> io::Result<Vec<ScannedSnapshot>> {
-    let reads_payloads = damage::is_marked(dir);
     let scanned = |file: SnapshotFile| {
         let opened = SnapshotHandle::open_with(&file.path, identity, verification);
         let opened = opened.and_then(|handle| match handle.position() == file.position {
-            true if reads_payloads => handle.verify_payload_files().map(|()| handle),
             true => Ok(handle),
             // `start::decide` relies on the position in the name.
             false => Err(corrupt("its position does not match its file name")),
@@ -163,7 +162,8 @@ impl Snapshots {
                 None => quarantine(dir, &file.path)?,
             }
         }
-        damage::unmark(dir)?;
+        // A kill may have left a rename unsynced, and the checkpoint before it needs other payload files.
+        sync_directory(Step::SnapshotsOpenSync, dir)?;
         let snapshots = Snapshots {
             dir: dir.to_owned(),
             identity,
@@ -175,9 +175,16 @@ impl Snapshots {
         Ok(snapshots)
     }
 
-    /// Whether a read of a checkpoint or a payload file has found damage.
-    pub fn has_damage(&self) -> bool {
-        damage::is_marked(&self.dir)
+    pub(crate) fn older(&self) -> Option<SnapshotHandle> {
+        self.kept().get(1).cloned()
+    }
+
+    /// Gives up every snapshot, so that the next `open` finds none.
+    pub(crate) fn discard(&self) -> io::Result<()> {
+        let kept = std::mem::take(&mut *self.kept());
+        kept.iter()
+            .rev()
+            .try_for_each(|it| quarantine(&self.dir, &it.path))
     }
 
     pub fn dir(&self) -> &Path {
@@ -210,7 +217,7 @@ impl Snapshots {
             };
             let good = unless_damaged(&handle.path, opened)?;
             match good.filter(|good| good.id == handle.id) {
-                Some(verified) => kept[slot] = verified,
+                Some(_) => kept[slot].is_verified = true,
                 None => {
                     kept.remove(slot);
                     quarantine(&self.dir, &handle.path)?;

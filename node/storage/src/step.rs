@@ -81,6 +81,7 @@ steps! {
     LogMarkSync,
     // Opening the snapshot directory.
     SnapshotsOpen,
+    SnapshotsOpenSync,
     PartialSnapshotRemove,
     OlderBadRemove,
     BadRename,
@@ -105,8 +106,8 @@ steps! {
     PayloadNamesSync,
     PayloadsRemove,
     FallbackRemove,
-    DamageMark,
-    DamageUnmark,
+    PayloadsExtend,
+    PayloadsRepair,
     // Receiving a snapshot.
     OtherTransferRemove,
     TransferOpen,

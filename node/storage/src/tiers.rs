@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::files::corrupt;
+use super::files::{corrupt, is_damage};
 use super::snapshot::{Content, PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{BufferPlan, PAYLOADS_SPILL_BYTES};
 use state::data::PayloadEffect;
 use state::format::Tables;
-use state::model::PayloadFacts;
+use state::model::{Feature, PayloadFacts};
 
 /// Assumed memory overhead per payload.
 const PAYLOAD_BYTES: usize = 64;
@@ -160,11 +160,27 @@ impl Cold {
         let Some(snapshot) = self.snapshot_of(wanted.seq) else {
             return checked(wanted, self.spilled(wanted.seq)?);
         };
-        snapshot.report_damage(
-            snapshot
-                .payload(wanted)
-                .and_then(|found| checked(wanted, found)),
-        )
+        let found = snapshot.payload(wanted);
+        snapshot.note_read(wanted.seq, found.and_then(|found| checked(wanted, found)))
+    }
+
+    /// Whether a read has found this payload damaged. The member then continues without it.
+    pub fn is_damaged(&self, seq: u64) -> bool {
+        self.snapshot_of(seq)
+            .is_some_and(|it| it.damage.lock().contains(seq))
+    }
+
+    /// Like `payload`, but a damaged payload is `None`.
+    pub fn intact_payload(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
+        match self.payload(wanted) {
+            Err(error) if is_damage(&error) && self.can_repair(wanted.seq) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    pub fn can_repair(&self, seq: u64) -> bool {
+        self.snapshot_of(seq)
+            .is_some_and(|it| it.header.meta.feature_level.has(Feature::Checkpoints))
     }
 
     /// Verifies one round's share of the payload files, because a payload may wait for weeks before anything reads it.
@@ -188,7 +204,7 @@ impl Cold {
         drop(tables);
         checkpoint.drop_cached_payloads()?;
         due.iter()
-            .try_for_each(|payload| self.payload(payload).map(drop))
+            .try_for_each(|payload| self.intact_payload(payload).map(drop))
     }
 
     pub fn base(&self) -> Option<SnapshotHandle> {

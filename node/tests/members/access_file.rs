@@ -204,3 +204,20 @@ async fn a_restored_store_follows_its_own_rules_and_not_those_of_the_backup() {
     store.restart();
     client.create(create("new")).await.unwrap();
 }
+
+#[test]
+fn a_bulk_action_that_would_reveal_what_tasks_hold_needs_read() {
+    let rule = json!({"to": [{"token": "guest"}], "may": ["Manage"], "namespaces": ["n"]});
+    let store = start_with_rules(tempfile::tempdir().unwrap(), &json!([rule]));
+    for (field, value, status) in [
+        ("kind", json!("mail"), 200),
+        ("error", json!("password"), 403),
+        ("fingerprint", json!("0123456789ab"), 403),
+        ("group", json!("acme"), 403),
+        ("since_ms", json!(1_700_000_000_000_u64), 403),
+    ] {
+        let act = json!({"action": "RUN", "filter": {"queue": "q", field: value}});
+        let response = http_as(&store, "guest", "POST", "tasks:act", &act.to_string());
+        assert_eq!(response.0, status, "{field}");
+    }
+}

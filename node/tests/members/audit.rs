@@ -1,23 +1,25 @@
 //! Tests the audit log.
 
+use std::process::Command;
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use taskstore_api::v1;
 
 use crate::access_file::{http_as, start_with_rules, token};
-use crate::support::Store;
+use crate::support::{Cluster, Store};
 
 fn start() -> Store {
     let rule =
         |caller, may: &[&str]| json!({"to": [{"token": caller}], "may": may, "namespaces": ["n"]});
     let rules = json!([
-        rule("owner", &["Create", "Manage"]),
+        rule("owner", &["Create", "Read", "Manage"]),
         rule("guest", &["Read"])
     ]);
     start_with_rules(tempfile::tempdir().unwrap(), &rules)
 }
 
-fn lines_of(store: &Store, caller: &str) -> Vec<String> {
+pub fn lines_of(store: &Store, caller: &str) -> Vec<String> {
     let start = format!(r#" audit: caller="{caller}" address=127.0.0.1 "#);
     store
         .log()
@@ -98,4 +100,15 @@ fn denials_are_logged_within_a_rate_limit() {
     let logged = lines.len() + lines_of(&store, "anonymous").len();
     assert!((10..=10 * periods).contains(&logged), "{logged}");
     assert!(!store.log().contains(&token("unknown")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_level_does_not_turn_the_audit_log_off() {
+    let mut cluster = Cluster::serving(1).await;
+    cluster.kill(0);
+    cluster.start_within(0, Command::new("env").arg("RUST_LOG=error"));
+    let (namespace, queue) = ("shop".into(), "mail".into());
+    let pause = v1::PauseQueueRequest { namespace, queue };
+    cluster.client(&[0]).call(pause).await.unwrap();
+    cluster.until_logged(0, r#"action="pause_queue""#).await;
 }

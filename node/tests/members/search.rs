@@ -200,3 +200,39 @@ async fn a_check_finds_the_leases_that_have_ended() {
         ["cancelled", "deleted"]
     );
 }
+
+#[test]
+fn a_time_in_another_unit_is_rejected_before_it_selects_everything() {
+    let store = crate::support::Store::start();
+    store.http(
+        "POST",
+        "/v1/namespaces/n/queues/q/tasks",
+        r#"{"id": "kept"}"#,
+    );
+    for field in [
+        "since_ms",
+        "before_ms",
+        "finished_from_ms",
+        "finished_before_ms",
+    ] {
+        for time in [
+            60_000_u64,
+            1_790_000_000,
+            1_790_000_000_000_000,
+            1_790_000_000_000_000_000,
+        ] {
+            let act =
+                format!(r#"{{"action": "DELETE", "filter": {{"queue": "q", "{field}": {time}}}}}"#);
+            let response = store.send("POST", "/v1/namespaces/n/tasks:act", &[], act.as_bytes());
+            let detail = response.json()["detail"].to_string();
+            assert!(
+                detail.contains(&format!("filter.{field} must be Unix time in milliseconds")),
+                "{time}: {detail}"
+            );
+        }
+    }
+    assert_eq!(
+        store.http("GET", "/v1/namespaces/n/tasks/kept", "")["state"],
+        "AVAILABLE"
+    );
+}

@@ -322,10 +322,102 @@ fn a_move_task_runs_with_the_queue_permissions_of_its_caller() {
         }
     };
     assert_eq!(redrive_from("open")["ApproximateNumberOfMessagesMoved"], 1);
-    assert_eq!(
-        redrive_from("readable")["FailureReason"],
-        "AccessDeniedException"
-    );
+    assert_eq!(redrive_from("readable")["FailureReason"], "AccessDenied");
     let kept = owner.ok("ReceiveMessage", "dead", json!({}));
     assert_eq!(kept["Messages"][0]["Body"], "poison");
+}
+
+#[test]
+fn administration_is_in_the_audit_log_over_every_protocol() {
+    let store = start(Vec::new(), &["dead", "mail"]);
+    let owner = Client(&store, "owner");
+    owner.ok(
+        "SetQueueAttributes",
+        "mail",
+        json!({"Attributes": redrive_attributes("dead")}),
+    );
+    owner.ok("TagQueue", "mail", json!({"Tags": {"team": "shop"}}));
+    owner.ok("SendMessage", "mail", json!({"MessageBody": "no line"}));
+    owner.ok(
+        "StartMessageMoveTask",
+        "",
+        json!({"SourceArn": arn("dead")}),
+    );
+    assert_eq!(
+        http_as(&store, "owner", "DELETE", "records/sqs/queues/mail", "").0,
+        200
+    );
+    let lines = crate::audit::lines_of(&store, "token owner");
+    for (action, queue) in [
+        ("CreateQueue", "dead"),
+        ("SetQueueAttributes", "mail"),
+        ("TagQueue", "mail"),
+        ("StartMessageMoveTask", "dead"),
+        ("delete_record", "mail"),
+    ] {
+        let is_it =
+            |line: &String| line.contains(&format!("action=\"{action}\"")) && line.contains(queue);
+        assert!(lines.iter().any(is_it), "{action}: {lines:#?}");
+    }
+    assert!(!store.log().contains("SendMessage"));
+}
+
+fn arn(queue: &str) -> String {
+    format!("arn:aws:sqs:us-east-1:n:{queue}")
+}
+
+fn redrive_attributes(queue: &str) -> Value {
+    let policy = json!({"deadLetterTargetArn": arn(queue), "maxReceiveCount": 1});
+    json!({"RedrivePolicy": policy.to_string()})
+}
+
+#[test]
+fn harmful_requests_that_amazon_rejects_change_nothing() {
+    let store = start(Vec::new(), &["live", "other", "f.fifo"]);
+    let owner = Client(&store, "owner");
+    let attribute = json!({"a": {"DataType": "String", "StringValue": "b"}});
+    let large = json!({"Id": "1", "MessageBody": "x".repeat((1 << 20) - 8), "MessageAttributes": attribute});
+    let small = json!({"Id": "2", "MessageBody": "x"});
+    let redrive = json!({"SourceArn": arn("live"), "DestinationArn": arn("other")});
+    let cases = [
+        (
+            "StartMessageMoveTask",
+            "",
+            redrive,
+            "InvalidParameterValue",
+            "Dead Letter Queue",
+        ),
+        (
+            "SendMessageBatch",
+            "live",
+            json!({"Entries": [large, small]}),
+            "BatchRequestTooLong",
+            "1048577",
+        ),
+        (
+            "SendMessageBatch",
+            "f.fifo",
+            json!({"Entries": [small]}),
+            "InvalidParameterValue",
+            "MessageGroupId",
+        ),
+        (
+            "ReceiveMessage",
+            "live",
+            json!({"MaxNumberOfMessages": 11}),
+            "InvalidParameterValue",
+            "between 1 and 10",
+        ),
+    ];
+    let accepted = cases
+        .into_iter()
+        .filter_map(|(action, queue, body, code, text)| {
+            let response = owner.call(action, queue, body).1.to_string();
+            (!response.contains(code) || !response.contains(text)).then_some(response)
+        });
+    assert_eq!(Vec::from_iter(accepted), [""; 0]);
+    assert_eq!(
+        owner.ok("ReceiveMessage", "live", json!({}))["Messages"],
+        json!(null)
+    );
 }

@@ -5,6 +5,7 @@ mod image;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -108,6 +109,22 @@ impl Volume {
             fs::write(path, content).expect("the file is writable");
             self.state().may_be_damaged = true;
         }
+    }
+
+    /// Flips a few bits in each payload file, and returns whether there was one.
+    pub fn damage_payloads(&self) -> bool {
+        let mut files = files_in(&self.root);
+        files.retain(|(path, bytes)| {
+            *bytes > 0 && path.extension().is_some_and(|it| it == "payloads")
+        });
+        for (path, bytes) in &files {
+            let mut content = fs::read(path).expect("the file is readable");
+            (0..8).for_each(|_| content[fastrand::usize(..*bytes as usize)] ^= 1);
+            fs::write(path, content).expect("the file is writable");
+            // A received snapshot is its own payload file, so its rows may be hit too.
+            self.state().may_be_damaged |= fs::metadata(path).is_ok_and(|it| it.nlink() > 1);
+        }
+        !files.is_empty()
     }
 
     pub fn used_bytes(&self) -> u64 {

@@ -226,7 +226,17 @@ impl Driver {
                 .filter_map(|row| state.get(&name("ns"), &row.id))
                 .collect()
         });
-        let read = self.disk.store.payloads(tasks.iter()).await;
+        let store = &self.disk.store;
+        store
+            .payloads(tasks.iter())
+            .await
+            .expect("the disk is not full");
+        let damaged = store.damaged_payloads().await.unwrap();
+        store
+            .repair_locally(&self.disk.log, &damaged)
+            .await
+            .unwrap();
+        let read = store.payloads(tasks.iter()).await;
         let payloads = read.expect("the disk is not full");
         let mut lost = tasks.iter().zip(payloads);
         let lost = lost.find(|(task, payload)| {

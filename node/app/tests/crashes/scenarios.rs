@@ -37,6 +37,7 @@ pub async fn run_all() -> Report {
         cuts_on_a_bad_disk,
         compaction,
         bad_payload_file,
+        lost_payload_file,
         transfer,
         transfer_nobody_needs,
         install_over_a_shorter_log,
@@ -181,7 +182,7 @@ async fn compaction(rig: &Rig, report: &mut Report) {
     test.finish(report).await;
 }
 
-/// A backup finds a damaged payload, and the next start falls back to the older snapshot.
+/// A payload file is truncated, and the next start falls back to the older snapshot.
 async fn bad_payload_file(rig: &Rig, report: &mut Report) {
     let mut test = CrashTest::formatted(rig, "bad payload file");
     let mut member = before_checkpoints(rig, &test).await;
@@ -198,6 +199,34 @@ async fn bad_payload_file(rig: &Rig, report: &mut Report) {
     newest.export().unwrap_err();
     member.stop();
     test.start().await.stop();
+    test.finish(report).await;
+}
+
+/// The file that both checkpoints name is lost. The next start recreates it, and repairs it from the log.
+async fn lost_payload_file(rig: &Rig, report: &mut Report) {
+    let mut test = CrashTest::formatted(rig, "lost payload file");
+    let mut member = before_checkpoints(rig, &test).await;
+    member.cut().await.unwrap();
+    member
+        .agree(
+            rig.history
+                .slice(CHECKPOINT_LEVEL + 8..CHECKPOINT_LEVEL + 9),
+        )
+        .await;
+    member.cut().await.unwrap();
+    let newest = member.disk.store.snapshots().newest().unwrap();
+    let mut files = newest
+        .paths()
+        .into_iter()
+        .filter(|path| path != newest.path());
+    member.stop();
+    fs::remove_file(files.nth(1).unwrap()).unwrap();
+    test.expected.lock().unwrap().snapshots.push(Vec::new());
+    let recorder = test.watch();
+    let member = test.start().await;
+    assert_eq!(member.task_without_payload().await, None);
+    member.stop();
+    assert!(recorder.times(Step::PayloadsExtend) > 0 && recorder.times(Step::PayloadsRepair) > 0);
     test.finish(report).await;
 }
 

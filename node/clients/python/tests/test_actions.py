@@ -98,3 +98,11 @@ def test_lists_and_bulk_actions_share_their_filters(store: Store) -> None:
     )
     assert (ids(after=3_600), ids(before=3_600)) == ("abc", "")
     assert store.act("RUN", "mail", error="no route", after=3_600) == 2
+
+
+@pytest.mark.parametrize("empty", [{"kind": ""}, {"kind": None}, {"states": []}, {"labels": ""}, {"group": ""}])
+def test_an_empty_filter_deletes_nothing(store, empty):
+    created = store.create("mail")
+    with pytest.raises(ValueError, match="must not be empty"):
+        store.act("DELETE", "mail", **empty)
+    assert store.get(created.id).state == "AVAILABLE"

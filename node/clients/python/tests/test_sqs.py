@@ -485,7 +485,7 @@ def test_signature_authenticates_the_caller(rbac_member: Member) -> None:
     with pytest.raises(ClientError, match=r"AccessDenied.*token laravel lacks the \w+ permission"):
         client.create_queue(QueueName="other")
     for pair in (("laravel", "wrong"), ("nobody", "secret" * 8)):
-        with pytest.raises(ClientError, match=r"UnrecognizedClient.*invalid signature"):
+        with pytest.raises(ClientError, match=r"InvalidClientTokenId.*invalid signature"):
             client_of(rbac_member, pair=pair).list_queues()
 
 

@@ -71,6 +71,8 @@ test("bad input is rejected by name, and creates nothing", async () => {
     /a function cannot be serialized/,
   );
   await assert.rejects(store.create("", 1), /must not be empty/);
+  for (const empty of [{ kind: "" }, { states: [] }, { labels: [] }])
+    await assert.rejects(store.act("DELETE", "q", empty), /must not be empty/);
   await assert.rejects(store.add("n", 2 ** 53), /by must be a safe integer/);
   await assert.rejects(store.create("q", 1, { signal: AbortSignal.abort() }), { name: "AbortError" });
   assert.equal((await store.stats("q")).createdTotal, 0);

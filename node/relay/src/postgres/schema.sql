@@ -9,10 +9,25 @@ CREATE TABLE IF NOT EXISTS {table} (
   revision   numeric(20),
   error      text
 );
-CREATE INDEX IF NOT EXISTS {seq_idx} ON {table} (seq) WHERE sent_at IS NULL AND error IS NULL;
-CREATE INDEX IF NOT EXISTS {queues_idx} ON {table} (queue, seq) WHERE num_nonnulls(sent_at, error) = 0;
-CREATE INDEX IF NOT EXISTS {sent_at_idx} ON {table} (sent_at) WHERE sent_at IS NOT NULL;
-CREATE INDEX IF NOT EXISTS {created_at_idx} ON {table} (created_at) WHERE error IS NOT NULL;
+-- CREATE INDEX IF NOT EXISTS would lock the table first, and so block inserts behind any open transaction.
+DO $$
+DECLARE
+  existing name[] := ARRAY(
+    SELECT relname FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid = '{table}'::regclass);
+BEGIN
+  IF '{seq_idx}' <> ALL (existing) THEN
+    CREATE INDEX IF NOT EXISTS "{seq_idx}" ON {table} (seq) WHERE sent_at IS NULL AND error IS NULL;
+  END IF;
+  IF '{queues_idx}' <> ALL (existing) THEN
+    CREATE INDEX IF NOT EXISTS "{queues_idx}" ON {table} (queue, seq) WHERE num_nonnulls(sent_at, error) = 0;
+  END IF;
+  IF '{sent_at_idx}' <> ALL (existing) THEN
+    CREATE INDEX IF NOT EXISTS "{sent_at_idx}" ON {table} (sent_at) WHERE sent_at IS NOT NULL;
+  END IF;
+  IF '{created_at_idx}' <> ALL (existing) THEN
+    CREATE INDEX IF NOT EXISTS "{created_at_idx}" ON {table} (created_at) WHERE error IS NOT NULL;
+  END IF;
+END $$;
 
 -- Rejects a malformed row. Unlike a constraint, it names the field and leaves old rows alone.
 CREATE OR REPLACE FUNCTION {function}() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $$
@@ -86,7 +101,9 @@ BEGIN
 END $$;
 
 DO $$ BEGIN
-  CREATE TRIGGER check_task BEFORE INSERT OR UPDATE OF queue, task ON {table}
-    FOR EACH ROW EXECUTE FUNCTION {function}();
+  IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = '{table}'::regclass AND tgname = 'check_task') THEN
+    CREATE TRIGGER check_task BEFORE INSERT OR UPDATE OF queue, task ON {table}
+      FOR EACH ROW EXECUTE FUNCTION {function}();
+  END IF;
 EXCEPTION WHEN duplicate_object THEN NULL;
 END $$;

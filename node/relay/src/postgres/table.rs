@@ -58,7 +58,7 @@ impl Table {
             .replace("{function}", &self.qualified(&self.derived("check")));
         let indexes = ["seq_idx", QUEUE_INDEX, "sent_at_idx", "created_at_idx"];
         indexes.iter().fold(sql, |sql, index| {
-            sql.replace(&format!("{{{index}}}"), &quoted(&self.derived(index)))
+            sql.replace(&format!("{{{index}}}"), &self.derived(index))
         })
     }
 

@@ -35,6 +35,22 @@ async fn the_migration_is_repeatable_on_new_and_old_tables() {
     }
 }
 
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn a_repeated_migration_does_not_wait_for_open_transactions() {
+    let postgres = Postgres::with_schema(&migration("taskstore_outbox")).await;
+    let open = connect(&postgres.url()).await.unwrap();
+    let insert = "BEGIN; INSERT INTO taskstore_outbox (queue, task) VALUES ('mail', '{}')";
+    open.batch_execute(insert).await.unwrap();
+    // Inserts would queue behind a migration that waits for its lock.
+    postgres
+        .sql(&format!(
+            "SET lock_timeout = '1s'; {}",
+            migration("taskstore_outbox")
+        ))
+        .await;
+}
+
 /// Returns tasks, each with the start of its error, or "" if it is valid.
 fn tasks() -> Vec<(String, String)> {
     #[rustfmt::skip]

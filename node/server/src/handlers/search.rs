@@ -161,6 +161,10 @@ fn parse(
         at.name("queue", &filter.queue)?,
     );
     create::labels(at, &filter.labels)?;
+    at.filter_time_ms("since_ms", filter.since_ms)?;
+    at.filter_time_ms("before_ms", filter.before_ms)?;
+    at.filter_time_ms("finished_from_ms", filter.finished_from_ms)?;
+    at.filter_time_ms("finished_before_ms", filter.finished_before_ms)?;
     let fingerprint = Fingerprint::parse(&filter.fingerprint);
     if fingerprint.is_none() && !filter.fingerprint.is_empty() {
         let constraint = format!(

@@ -102,6 +102,14 @@ impl Detached {
         }
     }
 
+    /// Ignores the access rules, for a check whose data the caller does not get to see.
+    pub fn unrestricted(ctx: &Context<'_>) -> Detached {
+        Detached {
+            dispatcher: ctx.dispatcher.for_operator("the SQS API"),
+            address: ctx.address.clone(),
+        }
+    }
+
     /// Returns a context with a new deadline.
     pub fn context(&self) -> Context<'_> {
         Context {

@@ -43,8 +43,8 @@ error_codes! {
     MissingParameter: "MissingRequiredParameterException", "MissingParameter", 400;
     Serialization: "SerializationException", "SerializationException", 400;
     UnsupportedOperation: "UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400;
-    UnrecognizedClient: "UnrecognizedClientException", "UnrecognizedClientException", 403;
-    AccessDenied: "AccessDeniedException", "AccessDeniedException", 403;
+    UnrecognizedClient: "UnrecognizedClientException", "InvalidClientTokenId", 403;
+    AccessDenied: "AccessDeniedException", "AccessDenied", 403;
     RequestThrottled: "RequestThrottled", "RequestThrottled", 429;
     ServiceUnavailable: "ServiceUnavailable", "ServiceUnavailable", 503;
     InternalFailure: "InternalFailure", "InternalFailure", 500;

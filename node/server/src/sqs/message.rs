@@ -90,12 +90,16 @@ impl Message {
 
     /// The size in bytes that counts against `MaximumMessageSize`.
     pub fn size(&self) -> usize {
-        let of_attribute = |(name, attribute): (&String, &Attribute)| {
-            let value = attribute.value().map_or(0, |(_, value)| value.len());
-            name.len() + attribute.data_type.len() + value
-        };
-        self.body.len() + self.attributes.iter().map(of_attribute).sum::<usize>()
+        size(&self.body, &self.attributes)
     }
+}
+
+pub fn size(body: &str, attributes: &Attributes) -> usize {
+    let of_attribute = |(name, attribute): (&String, &Attribute)| {
+        let value = attribute.value().map_or(0, |(_, value)| value.len());
+        name.len() + attribute.data_type.len() + value
+    };
+    body.len() + attributes.iter().map(of_attribute).sum::<usize>()
 }
 
 /// Whether the body is a JSON object or array.

@@ -70,6 +70,7 @@ pub async fn serve(
     };
     let dispatcher = dispatcher.authenticate_signed(&head, &body)?;
     let body = body?;
+    let dispatcher = dispatcher.for_sqs(action, body.clone());
     let ctx = Context::new(&dispatcher, is_https, &head);
     Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
         Ok(response) => respond(response),

@@ -146,12 +146,8 @@ pub async fn start(ctx: &Context<'_>, request: Start) -> SqsResult<Started> {
 /// Validates the destination and returns its name, if the request has one.
 async fn destination(ctx: &Context<'_>, source: &Queue, arn: &str) -> SqsResult<Option<String>> {
     if arn.is_empty() {
-        return match sources(ctx, &source.location).await?.is_empty() {
-            true => Err(SqsError::invalid_value(
-                "Source queue must be configured as a Dead Letter Queue.",
-            )),
-            false => Ok(None),
-        };
+        check_dead_letter_queue(sources(ctx, &source.location).await?)?;
+        return Ok(None);
     }
     let target = resolve(ctx, "DestinationArn", QueueRef::from_arn(arn)).await?;
     ctx.authorize(Permission::Create, &target.location)?;
@@ -161,7 +157,20 @@ async fn destination(ctx: &Context<'_>, source: &Queue, arn: &str) -> SqsResult<
             "The destination must be another queue of the same account and type.",
         ));
     }
+    // The caller needs no permission on the queues that the messages came from.
+    let unrestricted = Detached::unrestricted(ctx);
+    check_dead_letter_queue(sources(&unrestricted.context(), &source.location).await?)?;
     Ok(Some(target.location.queue))
+}
+
+/// A wrong ARN must not empty a live queue.
+fn check_dead_letter_queue(sources: Vec<Queue>) -> SqsResult<()> {
+    match sources.is_empty() {
+        true => Err(SqsError::invalid_value(
+            "Source queue must be configured as a Dead Letter Queue.",
+        )),
+        false => Ok(()),
+    }
 }
 
 /// Adds a task and returns it as stored.

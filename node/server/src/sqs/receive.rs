@@ -80,12 +80,14 @@ pub fn in_range(name: &str, value: Option<i64>, default: u64, max: u64) -> SqsRe
 
 pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received> {
     let queue = find(ctx, &request.queue_url).await?;
-    let max = in_range("MaxNumberOfMessages", request.max_number_of_messages, 1, 10)?;
-    if max == 0 {
-        return Err(SqsError::invalid_value(
-            "Value 0 for parameter MaxNumberOfMessages is invalid. Reason: Must be between 1 and 10, if provided.",
-        ));
-    }
+    let max = match request.max_number_of_messages.unwrap_or(1) {
+        max @ 1..=10 => max as u64,
+        max => {
+            return Err(SqsError::invalid_value(format!(
+                "Value {max} for parameter MaxNumberOfMessages is invalid. Reason: Must be between 1 and 10, if provided."
+            )));
+        }
+    };
     let visibility = request.visibility_timeout;
     let visibility = in_range(VISIBILITY, visibility, queue.number(VISIBILITY), 43_200)?;
     let wait = in_range(

@@ -64,12 +64,18 @@ pub async fn one(ctx: &Context<'_>, request: Single<SendEntry>) -> SqsResult<Sen
 pub async fn batch(ctx: &Context<'_>, request: Batch<SendEntry>) -> SqsResult<Results<SendResult>> {
     let queue = find(ctx, &request.queue_url).await?;
     let (ids, new) = request.checked("SendMessageBatchRequestEntry")?;
-    let bytes: usize = new.iter().map(|new| new.message_body.len()).sum();
+    let size = |new: &SendEntry| message::size(&new.message_body, &new.message_attributes);
+    let bytes: usize = new.iter().map(size).sum();
     if bytes > PAYLOAD_BYTES_MAX {
         let message = format!(
             "Batch requests cannot be longer than {PAYLOAD_BYTES_MAX} bytes. You have sent {bytes} bytes."
         );
         return Err(SqsError::new(ErrorCode::BatchRequestTooLong, message));
+    }
+    if queue.is_fifo() && new.iter().any(|new| new.message_group_id.is_none()) {
+        return Err(SqsError::invalid_value(
+            "The request must contain the parameter MessageGroupId.",
+        ));
     }
     Ok(Results::new(ids, send(ctx, &queue, new).await?))
 }

@@ -341,7 +341,7 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
     assert_eq!(port.seen(), of(&["a", "b"], Action::Run));
 
     let path = "/v1/namespaces/n/tasks:act";
-    let filter = json!({"queue": "q", "finished_from_ms": 5});
+    let filter = json!({"queue": "q", "finished_from_ms": 1_700_000_000_005_u64});
     let all = json!({"filter": filter, "action": "RUN"});
     let (_, body) = port.post(path, all).await;
     assert_eq!(body, json!({"results": [], "tasks": 12_000, "more": false}));
@@ -358,10 +358,13 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
     );
     for (filter, finished_from_ms) in [
         (json!({"queue": "q"}), 0),
-        (json!({"queue": "q", "finished_before_ms": 9}), 1),
         (
-            json!({"queue": "q", "finished_before_ms": 9, "finished_from_ms": 5}),
-            5,
+            json!({"queue": "q", "finished_before_ms": 1_700_000_000_009_u64}),
+            1,
+        ),
+        (
+            json!({"queue": "q", "finished_before_ms": 1_700_000_000_009_u64, "finished_from_ms": 1_700_000_000_005_u64}),
+            1_700_000_000_005_u64,
         ),
     ] {
         let all = json!({"filter": filter, "action": "DELETE"});

@@ -253,6 +253,14 @@ async fn reflection_finds_files_symbols_and_extensions() {
         let pool = client.files(query).await;
         assert!(pool.get_service_by_name("taskstore.v1.Tasks").is_some());
     }
+    let details = client
+        .files(FileContainingSymbol("google.rpc.ErrorInfo".into()))
+        .await;
+    assert!(
+        details
+            .get_message_by_name("google.rpc.RetryInfo")
+            .is_some()
+    );
     for query in ["Tasks.Other", "Task.other", ""].map(symbol) {
         let response = client.look_up("v1", query).await;
         assert!(matches!(response, ErrorResponse(it) if it.error_code == Code::NotFound as i32));

@@ -43,7 +43,7 @@ pub enum RequestClass {
     /// Tell a client the incarnation. Clients adopt the highest one that they see, so a recovered old primary would
     /// lock them out of its successor.
     Incarnation,
-    /// Tell a peer this member's status or time.
+    /// Tell a peer this member's status, time or payloads.
     PeerStatus,
     /// List the members, which is needed most during an outage.
     MemberList,
@@ -146,9 +146,8 @@ impl RequestClass {
     /// The class of a request when it reaches the service.
     pub(crate) fn of(request: &Request, origin: Origin) -> RequestClass {
         match (request, origin) {
-            (Request::GetTime | Request::GetBudgets, _) | (Request::ListMembers, Origin::Peer) => {
-                RequestClass::PeerStatus
-            }
+            (Request::GetTime | Request::GetBudgets | Request::GetPayloads(_), _)
+            | (Request::ListMembers, Origin::Peer) => RequestClass::PeerStatus,
             (Request::ListMembers, Origin::Client) => RequestClass::MemberList,
             (
                 Request::Local(

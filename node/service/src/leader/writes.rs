@@ -227,7 +227,7 @@ impl Leader {
         grant.take();
         let mut payloads = payloads.into_iter();
         tasks.retain_mut(|one| {
-            // A missing payload means that the task was settled under another lease.
+            // A missing payload means that the task was settled under another lease, or must wait for a repair.
             let Some(payload) = payloads.next().flatten() else {
                 return false;
             };

@@ -114,6 +114,7 @@ pub fn read(response: PeerResponse) -> Result<Response, DecodeError> {
         PeerResponse::Schedules(schedules) => Response::Schedules(schedules),
         PeerResponse::Members(members) => Response::Members(members),
         PeerResponse::Time { unix_ms } => Response::Time { unix_ms },
+        PeerResponse::Payloads(copies) => Response::Payloads(copies),
         PeerResponse::Budgets(budgets) => Response::Budgets(budgets),
         PeerResponse::Namespaces(namespaces, next) => Response::Namespaces(namespaces, next),
         PeerResponse::Count(count) => Response::Count(count.0),

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
+use crate::repair::PayloadCopy;
 use crate::request::{MemberView, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
@@ -59,6 +60,7 @@ pub enum PeerResponse {
         outcome: Box<Outcome>,
         tasks: u64,
     },
+    Payloads(Vec<PayloadCopy>),
 }
 
 /// The format from feature level 5 on.
@@ -83,6 +85,7 @@ impl From<Response> for PeerResponse {
             Response::Revision(revision) => Self::Page(revision_page(revision)),
             Response::Count(count) => Self::Count(Encoded(count)),
             Response::Failures(failures) => Self::Failures(Encoded(failures)),
+            Response::Payloads(copies) => Self::Payloads(copies),
             Response::EndedLeases(ids) => Self::EndedLeases(ids),
             Response::QueueDeleted { outcome, tasks } => Self::QueueDeleted { outcome, tasks },
         }

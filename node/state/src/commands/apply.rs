@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Command, Entry, Lease, Outcome, Settle};
 use crate::data::{PayloadEffect, State};
 use crate::model::{
-    Caller, Encoded, Feature, LeaseTime, Level, LogPosition, Permission, Token, WallTime,
+    Caller, Encoded, Feature, LeaseTime, Level, LogPosition, Permission, Seq, Token, WallTime,
 };
 
 /// Continuing would make this member diverge from the others, so the process must exit.
@@ -121,6 +121,10 @@ impl State {
             }
             Command::SetQuotas(quotas) => {
                 self.tables.quotas = Arc::new(quotas);
+                Outcome::Done
+            }
+            Command::LosePayloads(seqs) => {
+                seqs.into_iter().for_each(|seq| self.lose_payload(Seq(seq)));
                 Outcome::Done
             }
             Command::Drain(drain) => {

@@ -93,6 +93,9 @@ pub enum Command {
     // From feature level 7 on:
     SetBudgets(ByResource<Budget>),
     SetQuotas(Quotas),
+    // From feature level 8 on:
+    /// Dead-letters the tasks, by `seq`, whose payloads no member has intact.
+    LosePayloads(Vec<u64>),
 }
 
 impl Command {

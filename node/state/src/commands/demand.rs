@@ -1,8 +1,12 @@
 //! How much a planned change adds to the protected bytes of its namespace.
 
-use super::{CreatePlan, ExtendPlan, PlannedEffect, SettleAction, SettlePlan, TargetQueue};
-use crate::data::{Demand, State};
+use super::{
+    Condition, CreatePlan, Effect, ExtendPlan, PlannedEffect, SettleAction, SettlePlan,
+    TargetQueue, Write,
+};
+use crate::data::{Demand, OutcomeClass, State};
 use crate::model::{Details, Links, Part, QueueId, Seq, TaskRow, charge};
+use limits::WRITE_ROW_BYTES;
 
 impl State {
     pub(super) fn demand_of_create(&self, plan: &CreatePlan) -> Demand {
@@ -97,6 +101,36 @@ impl State {
             PlannedEffect::Settle(plan) => self.demand_of_settle(plan),
             PlannedEffect::Extend(plan) => self.demand_of_extend(plan),
             PlannedEffect::Nothing => Demand::default(),
+        }
+    }
+
+    /// `plans` is `None` if the transaction does not commit, or can do without an outcome.
+    pub(super) fn outcome_class(
+        &self,
+        write: &Write,
+        plans: Option<&[PlannedEffect]>,
+    ) -> OutcomeClass {
+        let Some(plans) = plans else {
+            return OutcomeClass::Expendable;
+        };
+        let has = |is_it: fn(&Effect) -> bool| write.effects.iter().any(is_it);
+        let releases = has(|it| matches!(it, Effect::Release(_)))
+            && !has(|it| matches!(it, Effect::Acquire(_)));
+        let growth: i64 = plans
+            .iter()
+            .map(|it| self.demand_of_effect(it).memory)
+            .sum();
+        let is_leased = has(|it| matches!(it, Effect::Settle(_)))
+            || write
+                .conditions
+                .iter()
+                .any(|it| matches!(it, Condition::Lease(_)));
+        if releases || growth + (WRITE_ROW_BYTES + charge::OUTCOME_BYTES) as i64 <= 0 {
+            OutcomeClass::Freeing
+        } else if is_leased {
+            OutcomeClass::Leased
+        } else {
+            OutcomeClass::Unleased
         }
     }
 

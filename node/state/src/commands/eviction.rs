@@ -1,5 +1,5 @@
 //! Evicts history when the store is above a budget: from the namespace that has most, and there from the queue that has
-//! most. All tombstones together count as one namespace.
+//! most and can spare its recent tasks. All tombstones together count as one namespace.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BinaryHeap};
 use crate::data::State;
 use crate::index::first_until;
 use crate::model::charge::ERROR_BYTES_KEPT;
-use crate::model::{Evicted, NamespaceId, QueueId, Resource, Seq, WallTime};
+use crate::model::{Evicted, Feature, NamespaceId, QueueId, Resource, Seq, WallTime};
+use crate::queue::QueueIndex;
 
 /// A round scans all queues, so it frees this much more than it must.
 const SLACK_BYTES_MAX: u64 = 1 << 20;
@@ -17,6 +18,8 @@ const ELLIPSIS: &str = "…";
 
 /// Largest first. Ties go to the lowest id, so that all members agree.
 type Ranking<T> = BinaryHeap<(u64, Reverse<T>)>;
+/// Likewise, but queues that have only recent tasks to lose go last.
+type QueueRanking = BinaryHeap<(bool, u64, Reverse<QueueId>)>;
 
 impl State {
     /// Runs after each command.
@@ -53,11 +56,10 @@ impl State {
     }
 
     fn evict_down_to(&mut self, history_bytes: u64) {
-        let mut queues: BTreeMap<NamespaceId, Ranking<QueueId>> = BTreeMap::new();
+        let mut queues: BTreeMap<NamespaceId, QueueRanking> = BTreeMap::new();
         for (id, queue) in (0..).map(QueueId).zip(&self.index.queues) {
-            if queue.history_bytes > 0 {
-                let ranking = queues.entry(queue.namespace).or_default();
-                ranking.push((queue.history_bytes, Reverse(id)));
+            if let Some(rank) = self.rank_queue(id) {
+                queues.entry(queue.namespace).or_default().push(rank);
             }
         }
         let rank =
@@ -83,14 +85,30 @@ impl State {
         }
     }
 
-    fn evict_from_first(&mut self, queues: &mut Ranking<QueueId>) -> Option<Evicted> {
-        let (_, Reverse(id)) = queues.pop()?;
+    /// `None` if the queue has no history, or was removed with its last task.
+    fn rank_queue(&self, id: QueueId) -> Option<(bool, u64, Reverse<QueueId>)> {
+        let queue = self
+            .index
+            .queues
+            .get(id.0 as usize)
+            .filter(|it| it.history_bytes > 0)?;
+        let has_errors = !queue.error_histories.is_empty() || !queue.long_errors.is_empty();
+        let spares_recent = self.feature_level().has(Feature::EvictOldFirst)
+            && (has_errors || self.has_old_task(queue));
+        Some((spares_recent, queue.history_bytes, Reverse(id)))
+    }
+
+    fn has_old_task(&self, queue: &QueueIndex) -> bool {
+        let minute_ago = self
+            .wall_time_ms()
+            .saturating_sub(self.limits.finished_age_ms_min);
+        first_until(&queue.finished, WallTime(minute_ago)).is_some()
+    }
+
+    fn evict_from_first(&mut self, queues: &mut QueueRanking) -> Option<Evicted> {
+        let (.., Reverse(id)) = queues.pop()?;
         let evicted = self.evict_from(id);
-        // A queue is removed with its last task.
-        let queue = self.index.queues.get(id.0 as usize);
-        if let Some(bytes @ 1..) = queue.map(|queue| queue.history_bytes) {
-            queues.push((bytes, Reverse(id)));
-        }
+        queues.extend(self.rank_queue(id));
         evicted
     }
 
@@ -98,10 +116,7 @@ impl State {
     /// result.
     fn evict_from(&mut self, id: QueueId) -> Option<Evicted> {
         let queue = &self.index.queues[id];
-        let minute_ago = self
-            .wall_time_ms()
-            .saturating_sub(self.limits.finished_age_ms_min);
-        if first_until(&queue.finished, WallTime(minute_ago)).is_none() {
+        if !self.has_old_task(queue) {
             let with_history = queue.error_histories.after(0).next();
             let with_long_error = queue.long_errors.after(0).next();
             if let Some(seq) = with_history {

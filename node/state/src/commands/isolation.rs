@@ -6,6 +6,7 @@
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::Claim;
 use crate::data::State;
 use crate::model::{Feature, NamespaceId, Seq, sqs};
 
@@ -21,6 +22,14 @@ impl State {
             true => usize::from(!self.index.runs_suspect(namespace, worker)),
             false => usize::MAX,
         }
+    }
+
+    /// Whether the claim would have to defer a suspect.
+    pub fn defers_suspects(&self, claim: &Claim) -> bool {
+        let namespace = self.index.namespace(&claim.namespace);
+        !self.index.suspects.is_empty()
+            && namespace
+                .is_some_and(|namespace| self.suspect_capacity(namespace, &claim.worker) == 0)
     }
 
     /// Delays a suspect that a claim could not take, so that it does not block the tasks behind it.

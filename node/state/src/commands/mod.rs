@@ -18,6 +18,7 @@ mod isolation;
 mod legacy_eviction;
 mod legacy_guard;
 mod length_limits;
+mod lost_payloads;
 mod members;
 mod outcome;
 mod queue_settings;

@@ -35,6 +35,7 @@ impl Command {
             | Command::Evict(_)
             | Command::SetBudgets(_)
             | Command::SetQuotas(_)
+            | Command::LosePayloads(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 return Ok(());
             }

@@ -104,7 +104,8 @@ impl State {
                 }
                 false => {
                     history.phase = now.retryable(wait_ms);
-                    None
+                    let is_recorded = now.level.has(Feature::ExpirationErrors);
+                    is_recorded.then(|| history.error.replace(failure::LEASE_EXPIRED.into()))
                 }
             };
             (row.queue, error_before)

@@ -6,7 +6,7 @@ use std::ops::Add;
 use super::state::State;
 use crate::index::Account;
 use crate::model::{
-    LimitCause, LimitKind, Name, NamespaceId, Part, Rejection, Resource, Shortage, charge,
+    Feature, LimitCause, LimitKind, Name, NamespaceId, Part, Rejection, Resource, Shortage, charge,
 };
 
 /// Whatever its limit, a namespace may use this fraction of its size for leases, and again for the outcomes of
@@ -53,6 +53,18 @@ pub(crate) enum Tier {
     Producer,
     /// Results, records and progress. They may take another sixteenth, so that workers continue when creates stop.
     Worker,
+}
+
+/// The transactions whose outcomes compete for space, in the order in which they are throttled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OutcomeClass {
+    /// It fails, or only extends leases.
+    Expendable,
+    Unleased,
+    /// It commits under the lease of a task or a record.
+    Leased,
+    /// It frees more than its outcome takes, or ends a lease whose acquire had to fit.
+    Freeing,
 }
 
 /// A namespace's use of one budget.
@@ -187,25 +199,30 @@ impl State {
         guaranteed.max(room.max(0) as u64) / charge::LEASE_BYTES
     }
 
-    /// Checks that the outcome of a transaction may be stored. Failed ones get only half of the guaranteed space, so
-    /// that rejected puts cannot block deletes.
+    /// Checks that the outcome of a transaction may be stored. Each class stops earlier than the next, both above the
+    /// limit and in its guaranteed space, so it cannot block that one.
     pub(crate) fn check_outcome_space(
         &self,
         namespace: &Name,
-        is_done: bool,
+        class: OutcomeClass,
     ) -> Result<(), Rejection> {
-        let account = self.index.accounts.get(self.index.namespace(namespace));
-        let divisor = if is_done {
-            DRAIN_DIVISOR
-        } else {
-            2 * DRAIN_DIVISOR
+        let has_tiers = self.feature_level().has(Feature::OutcomeTiers);
+        let divisor = match class {
+            OutcomeClass::Expendable => 2 * DRAIN_DIVISOR,
+            OutcomeClass::Leased if has_tiers => DRAIN_DIVISOR / 2,
+            OutcomeClass::Freeing if has_tiers => return Ok(()),
+            OutcomeClass::Unleased | OutcomeClass::Leased | OutcomeClass::Freeing => DRAIN_DIVISOR,
         };
+        let account = self.index.accounts.get(self.index.namespace(namespace));
         let guaranteed = account.used(Resource::Memory) / divisor;
         if account.part(Part::Outcomes, Resource::Memory) <= guaranteed {
             return Ok(());
         }
         let mut allowances = self.allowances(namespace, account).into_iter().flatten();
-        let full = allowances.find(|it| it.room(Tier::Worker) <= 0);
+        let full = allowances.find(|it| match has_tiers {
+            true => it.used_bytes >= it.limit_bytes + it.limit_bytes / divisor,
+            false => it.room(Tier::Worker) <= 0,
+        });
         full.map_or(Ok(()), |it| Err(Rejection::NoSpace(it.explain(true))))
     }
 

@@ -80,22 +80,30 @@ pub struct Shortage {
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (resource, limit) = (self.resource, Size(self.limit_bytes));
-        write!(f, "namespace {} is at its ", self.namespace)?;
-        match self.cause {
-            LimitCause::Quota => write!(f, "{resource} quota of {limit}")?,
-            LimitCause::Store => write!(f, "{limit} share of the store's {resource}")?,
-        }
+        let namespace = &self.namespace;
+        let allowance = match self.cause {
+            LimitCause::Quota => format!("{resource} quota of {limit}"),
+            LimitCause::Store => format!("{limit} share of the store's {resource}"),
+        };
         let (part, bytes) = self.largest;
         let is_crowded_out = self.cause == LimitCause::Store && self.others_bytes > self.used_bytes;
-        match is_crowded_out && !self.is_temporary {
-            true => {
-                let others = Size(self.others_bytes);
-                write!(
-                    f,
-                    ", because other namespaces use {others}; free space in them"
-                )?;
-            }
-            false => write!(f, ", with {} of {part}; {}", Size(bytes), part.remedy())?,
+        if is_crowded_out && !self.is_temporary {
+            let others = Size(self.others_bytes);
+            write!(
+                f,
+                "namespace {namespace} is at its {allowance}, because other namespaces use {others}; free space in them"
+            )?;
+        } else if self.used_bytes < self.limit_bytes / 2 && !self.is_temporary {
+            write!(
+                f,
+                "the request does not fit into the {allowance} of namespace {namespace}; make it smaller"
+            )?;
+        } else {
+            let (bytes, remedy) = (Size(bytes), part.remedy());
+            write!(
+                f,
+                "namespace {namespace} is at its {allowance}, with {bytes} of {part}; {remedy}"
+            )?;
         }
         f.write_str(match (self.cause, resource) {
             (LimitCause::Quota, _) => ", or raise spec.quotas",

@@ -119,13 +119,13 @@ pub fn collect(found: &mut Vec<u64>, max: usize, row: &TaskRow) -> ControlFlow<(
     ControlFlow::Continue(())
 }
 
-/// A lease expiration stores no error, but a crashing worker must not look like no failure at all.
+/// Up to feature level 7 a lease expiration stores no error, but a crashing worker must not look like no failure at all.
 pub(super) fn last_error(row: &TaskRow) -> Option<Cow<'_, str>> {
     let history = row.history();
     match (&history.error, row.state()) {
         (Some(error), _) => Some(failure::message(error)),
         (None, TaskState::Retryable) if history.abandonments > 0 => {
-            Some("the lease expired".into())
+            Some(failure::message(failure::LEASE_EXPIRED))
         }
         (None, _) => (history.failures > 0).then(Cow::default),
     }

@@ -133,6 +133,9 @@ impl State {
         if group.is_some_and(|group| group.running >= queue.settings.group_running_max) {
             return (Wait::GroupLimit, WallTime::NONE);
         }
+        if self.lease_capacity(queue.namespace) == 0 {
+            return (Wait::Capacity, WallTime::NONE);
+        }
         let first = queue.dispatch_order(&self.tables.tasks, u64::MAX).next();
         match first.is_some_and(|first| first.seq == row.seq) {
             true => (Wait::Worker, WallTime::NONE),

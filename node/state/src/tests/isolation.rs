@@ -73,3 +73,25 @@ fn suspects_block_neither_other_tasks_nor_other_workers() {
     assert!(second.len() == 1 && second[0] != first[0], "{second:?}");
     assert_eq!(world.message(&second[0]).abandonments, 2);
 }
+
+#[test]
+fn a_crash_is_the_last_error_and_has_its_own_time() {
+    let mut world = World::at_level(Level::LATEST, Limits::default());
+    world.create_one(task("a")).unwrap();
+    let token = world.claim(claim_of(&["q"], "first", 1))[0].token;
+    world
+        .settle("a", token, retry_after("mailbox is busy", 0))
+        .unwrap();
+    world.claim(claim_of(&["q"], "second", 1));
+    world.pass(30_000);
+    let task = world.message("a");
+    assert_eq!(task.error, "the lease expired");
+    let errors = task
+        .errors
+        .iter()
+        .map(|it| (it.failed_ms - START_MS, &*it.message));
+    assert_eq!(
+        Vec::from_iter(errors),
+        [(0, "mailbox is busy"), (30_000, "the lease expired")]
+    );
+}

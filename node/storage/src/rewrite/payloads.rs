@@ -60,7 +60,7 @@ impl Payloads {
     }
 }
 
-fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
+pub(crate) fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
     let Decoded::Commands(commands) = decode(entry)?.content else {
         return Ok(HashMap::new());
     };

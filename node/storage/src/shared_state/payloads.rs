@@ -8,7 +8,7 @@ use bytes::Bytes;
 use host::thread::spawn_blocking;
 
 use super::{Shared, SharedState};
-use crate::files::corrupt;
+use crate::files::is_full;
 use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
@@ -17,19 +17,27 @@ const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 const SPACE_RETRY: Duration = Duration::from_secs(1);
 
 impl SharedState {
-    /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile.
+    /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile, and
+    /// for damaged payloads.
     pub async fn payloads<'a>(
         &self,
         tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+    ) -> io::Result<Vec<Option<Bytes>>> {
+        self.payloads_of(tasks.map(|task| task.seq)).await
+    }
+
+    pub async fn payloads_of(
+        &self,
+        tasks: impl ExactSizeIterator<Item = u64>,
     ) -> io::Result<Vec<Option<Bytes>>> {
         let mut payloads = vec![None; tasks.len()];
         // Pairs of an index in the result and the payload to read for it.
         let mut wanted = Vec::new();
         let cold = {
             let data = self.shared.data();
-            for (index, task) in tasks.enumerate() {
-                if let Some(payload) = data.state.tables().payload(task.seq) {
-                    payloads[index] = data.payloads.fresh(task.seq);
+            for (index, seq) in tasks.enumerate() {
+                if let Some(payload) = data.state.tables().payload(seq) {
+                    payloads[index] = data.payloads.fresh(seq);
                     if payloads[index].is_none() {
                         wanted.push((index, payload));
                     }
@@ -43,11 +51,11 @@ impl SharedState {
         // Boxed, because this future would otherwise be moved with that of every claim.
         Box::pin(async move {
             let read = self.shared.on_disk("reading a payload", move || {
-                let read = |(index, payload)| Ok((index, cold.payload(&payload)?));
+                let read = |(index, payload)| Ok((index, cold.intact_payload(&payload)?));
                 wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
             });
             for (index, payload) in read.await? {
-                payloads[index] = Some(payload);
+                payloads[index] = payload;
             }
             Ok(payloads)
         })
@@ -59,13 +67,6 @@ impl SharedState {
         let data = self.shared.data();
         let (tables, cold) = (data.state.tables().clone(), data.payloads.cold.clone());
         move || cold.scrub(tables, round)
-    }
-
-    /// Exits the process if a scrub, a backup or a transfer has found damage. The next start decides what is lost.
-    pub fn exit_if_damaged(&self) {
-        if self.snapshots().has_damage() {
-            (self.shared.fatal)("reading a checkpoint", &corrupt("its data is damaged"));
-        }
     }
 
     /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that
@@ -101,7 +102,7 @@ impl Shared {
             .snapshots
             .or_without_ballast(|| self.scratch.check_space());
         match checked {
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(None),
+            Err(error) if is_full(&error) => return Ok(None),
             checked => checked?,
         }
         // Only apply calls this, so creating the spill cannot race.

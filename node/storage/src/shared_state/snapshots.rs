@@ -56,7 +56,8 @@ impl SharedState {
             return Ok(None);
         };
         let newest = self.shared.snapshots.newest().map(|it| it.position());
-        if cleanup.is_none() && newest >= Some(frozen.position) {
+        let is_needed = cleanup.is_none() && self.needs_checkpoint();
+        if cleanup.is_none() && !is_needed && newest >= Some(frozen.position) {
             return Ok(None);
         }
         let superseded = self.shared.superseded.notified();
@@ -80,6 +81,7 @@ impl SharedState {
             }
             let written = shared.write(&frozen, payloads, cleanup)?;
             let published = shared.snapshots.publish(written)?;
+            published.damage.lock().needs_checkpoint &= !is_needed;
             let unneeded = shared.data_mut().payloads.rebase(published.clone());
             drop(unneeded);
             Ok(Some(published))
@@ -141,7 +143,8 @@ impl Shared {
     }
 }
 
-/// Distinguishes failed payload reads, which exit the process, from failed writes, which only delay the snapshot.
+/// Distinguishes payloads that are beyond repair, which exit the process, from other failures, which only delay the
+/// snapshot.
 struct Source<'a> {
     payloads: Tiers,
     shared: &'a Shared,
@@ -165,7 +168,7 @@ impl PayloadSource for Source<'_> {
 
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let found = self.payloads.payload(wanted);
-        self.failed |= found.is_err();
+        self.failed |= found.is_err() && !self.payloads.cold.can_repair(wanted.seq);
         found
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::Snapshots;
-use crate::files::{WritableFile, free_bytes, remove_if_exists};
+use crate::files::{WritableFile, free_bytes, is_full, remove_if_exists};
 use crate::step::Step;
 use limits::FREE_BYTES_MIN;
 
@@ -19,7 +19,7 @@ impl Snapshots {
     ) -> io::Result<T> {
         let ballast = self.dir.join(BALLAST);
         match write() {
-            Err(error) if error.kind() == io::ErrorKind::StorageFull && ballast.exists() => {
+            Err(error) if is_full(&error) && ballast.exists() => {
                 self.drop_ballast()?;
                 tracing::warn!(
                     "the disk is full; released the space reserved for the next snapshot"

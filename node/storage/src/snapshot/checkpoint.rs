@@ -82,7 +82,16 @@ impl Snapshots {
                 .map_or(&mut new_bytes, |slot| &mut files[slot].live_bytes);
             *sum += payload.bytes as u64;
         }
-        Ok(files_to_keep(&files, new_bytes, free_bytes(&self.dir)?))
+        let mut keeps = files_to_keep(&files, new_bytes, free_bytes(&self.dir)?);
+        // A damaged payload cannot be copied.
+        let findings = base.damage.lock();
+        let damaged = findings
+            .seqs()
+            .filter(|seq| frozen.tables.payload(*seq).is_some());
+        damaged
+            .filter_map(|seq| base.file_of(seq))
+            .for_each(|slot| keeps[slot] = true);
+        Ok(keeps)
     }
 
     pub(super) fn write_checkpoint(
@@ -117,7 +126,8 @@ impl Snapshots {
         if written.is_err() {
             payload_files::remove(&self.dir, first_number..next_number)?;
         }
-        written
+        let damage = source.base().map(|base| base.damage).unwrap_or_default();
+        Ok(SnapshotHandle { damage, ..written? })
     }
 
     /// No checkpoint may be in progress, and the directory must have none but the kept ones.

@@ -1,72 +1,139 @@
-//! Detects damaged payload files.
+//! Tracks damaged payloads, and repairs them in place.
 //!
-//! A start reads only the rows of a checkpoint. Whoever finds damage later leaves a marker, and the member exits. With
-//! that marker, a start verifies every payload: it falls back to the older checkpoint, or reports the volume as damaged.
+//! A start reads only the rows of a checkpoint, so a damaged payload is found when a claim, a backup, a compaction or
+//! the scrub reads it. Its row has its hash, so a copy from anywhere can be verified. Nothing here is persisted: after
+//! a restart, the damage is found again.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use rustix::fs::{Advice, fadvise};
 
-use super::SnapshotHandle;
-use super::format::Record;
-use super::handle::Content;
-use super::read::{Blocks, FileAt};
-use crate::files::{WritableFile, corrupt, is_damage, remove_if_exists};
+use super::format::{Kind, Record};
+use super::read::{Blocks, FileAt, peek};
+use super::{SnapshotHandle, list, payload_files};
+use crate::files::{WritableFile, corrupt, if_exists, is_damage, sync_directory};
+use crate::identity::Lineage;
 use crate::step::Step;
 use state::format::Row;
+use state::model::{Feature, PayloadFacts};
 
-const MARKER: &str = "verify-payloads";
+/// Shared by a snapshot and the checkpoints that follow it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Damage(Arc<Mutex<Findings>>);
 
-pub fn is_marked(dir: &Path) -> bool {
-    dir.join(MARKER).exists()
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    /// Tasks whose payload files must be verified, because damage seldom hits just one payload.
+    pub suspects: BTreeSet<u64>,
+    pub damaged: BTreeMap<u64, LocalCopy>,
+    /// The newest checkpoint may be impossible to export, even after the repairs.
+    pub needs_checkpoint: bool,
 }
 
-pub fn unmark(dir: &Path) -> io::Result<()> {
-    match is_marked(dir) {
-        true => remove_if_exists(Step::DamageUnmark, &dir.join(MARKER)),
-        false => Ok(()),
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalCopy {
+    /// The older checkpoint and the log have not been searched yet.
+    Unknown,
+    Missing,
+}
+
+impl Damage {
+    pub fn lock(&self) -> MutexGuard<'_, Findings> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn report(&self, seq: u64) {
+        let mut findings = self.lock();
+        if !findings.damaged.contains_key(&seq) {
+            findings.suspects.insert(seq);
+        }
+        findings.needs_checkpoint = true;
+    }
+}
+
+impl Findings {
+    pub fn seqs(&self) -> impl Iterator<Item = u64> {
+        self.suspects.iter().chain(self.damaged.keys()).copied()
+    }
+
+    pub fn contains(&self, seq: u64) -> bool {
+        self.suspects.contains(&seq) || self.damaged.contains_key(&seq)
     }
 }
 
 impl SnapshotHandle {
-    /// Leaves the marker if a read has found damage. A snapshot needs none, because every start verifies all of it.
-    pub(crate) fn report_damage<T>(&self, read: io::Result<T>) -> io::Result<T> {
-        if let Err(error) = &read
-            && is_damage(error)
-            && let Content::Checkpoint { .. } = self.content
+    /// Notes the result of reading a payload. Below feature level 7, every snapshot needs every payload, so a member
+    /// cannot continue with a damaged one.
+    pub(crate) fn note_read<T>(&self, seq: u64, read: io::Result<T>) -> io::Result<T> {
+        if read.as_ref().is_err_and(is_damage)
+            && self.header.meta.feature_level.has(Feature::Checkpoints)
         {
-            tracing::error!(path = %self.path.display(), %error, "a checkpoint or one of its payload files is damaged");
-            // If the marker is lost, the damage is found again.
-            WritableFile::create(Step::DamageMark, &self.path.with_file_name(MARKER))?;
+            self.damage.report(seq);
         }
         read
     }
 
-    pub(super) fn verify_payload_files(&self) -> io::Result<()> {
-        if let Content::Snapshot(_) = self.content {
-            return Ok(());
-        }
-        let blocks = Blocks::begin(FileAt::new(&self.file))?;
-        blocks
-            .each(|record, _| self.verified_payload(&record).map(drop))
-            .map(drop)
+    /// Notes the result of an export. Damaged rows are still intact in memory, so the next checkpoint replaces them.
+    pub(super) fn note_export<T>(&self, read: io::Result<T>) -> io::Result<T> {
+        self.damage.lock().needs_checkpoint |= read.as_ref().is_err_and(is_damage);
+        read
     }
 
-    /// Reads the payload of a checkpoint's record. An error names the task, so that the user can delete it.
+    /// Reads the payload of a checkpoint's record.
     pub(super) fn verified_payload(&self, record: &Record) -> io::Result<Option<Bytes>> {
         let (Row::Task(task), Some(wanted)) = (&record.row, record.row.payload()) else {
             return Ok(None);
         };
-        match self.payload_at(&wanted, record.payload_offset()?) {
+        let read = match self.payload_at(&wanted, record.payload_offset()?) {
             Ok(payload) if wanted.check(&payload).is_ok() => Ok(Some(payload)),
             Err(error) if !is_damage(&error) => Err(error),
             _ => Err(corrupt(format!(
                 "the payload of task {:?} is damaged",
                 task.id.to_text()
             ))),
+        };
+        self.note_read(wanted.seq, read)
+    }
+
+    /// Passes on the intact payloads of these tasks. This needs no offsets in memory.
+    pub(crate) fn find_payloads(
+        &self,
+        seqs: &BTreeSet<u64>,
+        mut take: impl FnMut(PayloadFacts, Bytes) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let searched = Blocks::begin(FileAt::new(&self.file))?.each(|record, offset| {
+            let Some(wanted) = record.row.payload().filter(|it| seqs.contains(&it.seq)) else {
+                return Ok(());
+            };
+            match self.payload_at(&wanted, offset) {
+                Ok(payload) if wanted.check(&payload).is_ok() => take(wanted, payload),
+                _ => Ok(()),
+            }
+        });
+        searched.map(drop)
+    }
+
+    /// Writes verified payloads back to their places.
+    pub(crate) fn overwrite(&self, payloads: &[(PayloadFacts, Bytes)]) -> io::Result<()> {
+        for run in
+            payloads.chunk_by(|(one, _), (next, _)| self.file_of(one.seq) == self.file_of(next.seq))
+        {
+            let misplaced = || corrupt("a payload is not in the checkpoint");
+            let slot = self.file_of(run[0].0.seq).ok_or_else(misplaced)?;
+            let path = self.payload_files()[slot].path(&self.path);
+            let file = WritableFile::open_existing(step, &path)?;
+            for (facts, payload) in run {
+                let offset = self.payload_offsets.get(facts.seq).ok_or_else(misplaced)?;
+                file.write_at(step, payload, offset)?;
+            }
+            file.sync(step)?;
         }
+        Ok(())
     }
 
     /// Makes the next reads of payloads come from the disk.
@@ -74,4 +141,33 @@ impl SnapshotHandle {
         let mut files = self.payload_files().iter();
         Ok(files.try_for_each(|it| fadvise(&it.file, 0, None, Advice::DontNeed))?)
     }
+}
+
+/// Fills the missing or truncated payload files of the newest checkpoint with zeros, so that it opens. Returns the last
+/// task of each such file.
+pub fn extend_payload_files(dir: &Path, identity: &Lineage) -> io::Result<Vec<u64>> {
+    let Some(newest) = list(dir)?.into_iter().next() else {
+        return Ok(Vec::new());
+    };
+    let entries = match peek(&File::open(newest.path)?) {
+        Ok(checked) if checked.header.check_identity(identity).is_ok() => match checked.kind {
+            Kind::Checkpoint(entries) => entries,
+            Kind::Snapshot => Vec::new(),
+        },
+        Err(error) if !is_damage(&error) => return Err(error),
+        _ => Vec::new(),
+    };
+    let (step, mut extended) = (Step::PayloadsExtend, Vec::new());
+    for entry in entries {
+        let path = dir.join(payload_files::name(entry.number));
+        if if_exists(path.metadata())?.is_none_or(|file| file.len() < entry.bytes) {
+            tracing::error!(path = %path.display(), "a payload file is missing or truncated");
+            let file = WritableFile::open_or_create(step, &path)?;
+            file.resize(step, entry.bytes)?;
+            file.sync(step)?;
+            sync_directory(step, dir)?;
+            extended.push(entry.last_seq);
+        }
+    }
+    Ok(extended)
 }

@@ -77,7 +77,7 @@ impl SnapshotHandle {
         if let Some(parts) = known.get() {
             return Ok(parts);
         }
-        let parts = self.report_damage(Parts::of(self))?;
+        let parts = self.note_export(Parts::of(self))?;
         Ok(known.get_or_init(|| parts))
     }
 }
@@ -90,7 +90,7 @@ impl Export {
             Content::Snapshot(_) => source.read_at(offset, length),
             Content::Checkpoint { parts, .. } => {
                 let mut bytes = buffer(self.bytes, offset, length);
-                source.report_damage(source.parts(parts)?.read(source, offset, &mut bytes))?;
+                source.note_export(source.parts(parts)?.read(source, offset, &mut bytes))?;
                 Ok(bytes)
             }
         }

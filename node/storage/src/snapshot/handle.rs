@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
+use super::damage::Damage;
 use super::export::Parts;
 use super::format::{Header, Kind, Position};
 use super::payload_files::PayloadFile;
@@ -32,6 +33,7 @@ pub struct SnapshotHandle {
     /// Whether every byte was checked. If not, whoever receives or loads the snapshot checks it.
     pub(super) is_verified: bool,
     pub(crate) content: Content,
+    pub(crate) damage: Damage,
 }
 
 #[derive(Debug, Clone)]
@@ -100,6 +102,7 @@ impl SnapshotHandle {
         };
         Ok(SnapshotHandle {
             content,
+            damage: Damage::default(),
             header: Arc::new(checked.header),
             id: checked.id,
             bytes,
@@ -170,7 +173,7 @@ impl SnapshotHandle {
     }
 
     /// Returns an index into `payload_files`.
-    pub(super) fn file_of(&self, seq: u64) -> Option<usize> {
+    pub(crate) fn file_of(&self, seq: u64) -> Option<usize> {
         let slot = self
             .payload_files()
             .partition_point(|file| file.entry.last_seq < seq);

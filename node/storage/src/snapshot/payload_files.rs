@@ -1,4 +1,4 @@
-//! Payload files: the payloads of a range of tasks, back to back. A file never changes. It has no header and no
+//! Payload files: the payloads of a range of tasks, back to back. Only a repair changes a file. It has no header and no
 //! checksums, because a checkpoint has the offset, length and hash of each payload. So a snapshot can serve as one.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ impl PayloadFile {
     pub fn open(checkpoint: &Path, entry: FileEntry) -> io::Result<PayloadFile> {
         let name = name(entry.number);
         match if_exists(File::open(checkpoint.with_file_name(&name)))? {
-            Some(file) if file.metadata()?.len() == entry.bytes => Ok(PayloadFile {
+            Some(file) if file.metadata()?.len() >= entry.bytes => Ok(PayloadFile {
                 entry,
                 file: file.into(),
             }),

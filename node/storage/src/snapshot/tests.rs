@@ -387,6 +387,13 @@ fn the_ballast_fits_one_snapshot_and_is_released_on_a_full_disk() {
     let broken = || Err::<(), _>(io::Error::other("not for want of space"));
     assert!(snapshots.or_without_ballast(broken).is_err());
     assert!(path.exists(), "it is kept for a full disk");
+    let over_quota = || match path.exists() {
+        true => Err(rustix::io::Errno::DQUOT.into()),
+        false => Ok(()),
+    };
+    snapshots
+        .or_without_ballast(over_quota)
+        .expect("a project quota counts as a full disk");
 }
 
 #[test]

@@ -156,8 +156,10 @@ export class TaskCalls extends ProducerCalls {
     queue: QueueRef,
     { signal, ...matching }: Partial<Omit<Filter, "queue">> & CallOptions = {},
   ): Promise<number> {
-    for (const name of ["group", "error", "fingerprint"] as const)
-      if (matching[name] === "") throw new RangeError(`${name} must not be empty: that would select every task`);
+    for (const [name, value] of Object.entries<unknown>(matching)) {
+      const isEmpty = value === "" || value === null || (Array.isArray(value) && value.length === 0);
+      if (isEmpty) throw new RangeError(`${name} must not be empty: that would select every task`);
+    }
     const body = { action, filter: toFields({ ...matching, queue: nameOf(queue) }, FILTER_FIELDS) };
     for (let changed = 0; ;) {
       const { tasks, more } = await this.post<{ tasks: number; more: boolean }>("/tasks:act", body, { signal });

@@ -835,4 +835,5 @@ export type Wait =
   | "QUEUE_LIMIT"
   | "GROUP_LIMIT"
   | "RATE"
-  | "TURN";
+  | "TURN"
+  | "CAPACITY";

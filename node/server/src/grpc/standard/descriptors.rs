@@ -18,6 +18,8 @@ const ADMIN_SERVICE: &str = "taskstore.v1.Admin";
 pub static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let sets = [
         taskstore_proto::DESCRIPTORS,
+        // For the details of errors.
+        tonic_types::pb::FILE_DESCRIPTOR_SET,
         v1::FILE_DESCRIPTOR_SET,
         v1alpha::FILE_DESCRIPTOR_SET,
     ];

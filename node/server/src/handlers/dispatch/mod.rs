@@ -13,6 +13,7 @@ use futures::future::{BoxFuture, Either};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::access::authorization_just_enabled;
+use self::audit::Source;
 pub use self::deadline::Deadline;
 use super::RequestContext;
 use super::operations::{Call, Operation};
@@ -41,6 +42,7 @@ pub struct Dispatcher {
     credentials: Option<Credentials>,
     /// Set for calls through the admin port, which the access rules do not apply to. It is the caller in the audit log.
     operator: Option<Arc<str>>,
+    source: Source,
     pool: Arc<Pool>,
     connections_max: usize,
     /// `None` for requests that the member makes itself.
@@ -64,6 +66,7 @@ impl Dispatcher {
             authenticator: Arc::default(),
             credentials: None,
             operator: None,
+            source: Source::Api,
             pool: Pool::new(buffers.pool_bytes),
             connections_max: buffers.connections,
             connection: None,
@@ -100,6 +103,7 @@ impl Dispatcher {
     pub fn detached(&self) -> Dispatcher {
         Dispatcher {
             connection: None,
+            source: Source::Background,
             ..self.clone()
         }
     }
@@ -168,17 +172,19 @@ impl Dispatcher {
             level: *level.as_ref().unwrap_or(&Level::LATEST),
             sent,
         };
-        let audited = (Q::PERMISSION == Permission::Manage).then(|| request.encode_to_vec());
+        let encoded = (Q::PERMISSION == Permission::Manage).then(|| request.encode_to_vec());
+        let mut described = None;
         let dispatched = request.prepare(context).and_then(|(request, convert)| {
             // A request that was prepared for a guessed level must not run, even if the member is ready by now. The
             // list of members is the same at every level, and is needed most while a member is not ready.
             if !matches!(request, Request::ListMembers) {
                 level?;
             }
+            described = self.describe(Q::operation(), encoded, &request);
             Ok((self.dispatch(Q::PERMISSION, deadline, request)?, convert))
         });
-        let audited = audited.filter(|_| dispatched.is_ok());
-        let mut audit = audited.map(|request| self.begin_audit(Q::operation(), &request));
+        let described = described.filter(|_| dispatched.is_ok());
+        let mut audit = described.map(|(action, request)| self.begin_audit(action, request));
         async move {
             let result = match dispatched {
                 Ok((response, convert)) => response.await.and_then(|response| {

@@ -39,6 +39,7 @@ const WAIT_REASONS = {
   QUEUE_LIMIT: "Waiting: the queue is at its concurrency limit.",
   GROUP_LIMIT: "Waiting: its group is at its concurrency limit.",
   RATE: "Waiting: the queue is at its rate limit.",
+  CAPACITY: "Waiting: the namespace is full, and has no space for another lease.",
   TURN: "Waiting behind other tasks in the queue.",
 };
 

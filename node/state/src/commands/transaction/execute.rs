@@ -55,10 +55,15 @@ impl State {
             Err(WriteFailure::Rejected(it)) if it.rejection.is_temporary() => {
                 return Err(it.clone());
             }
-            _ => self
-                .check_outcome_space(&write.namespace, planned.is_ok())
-                .map_err(whole_write)?,
+            _ => {}
         }
+        // Repeating an extend is harmless, so its outcome is the first to go without space.
+        let is_optional = write.only_extends() && self.feature_level().has(Feature::OutcomeTiers);
+        let class = self.outcome_class(write, planned.as_deref().ok().filter(|_| !is_optional));
+        let is_stored = match self.check_outcome_space(&write.namespace, class) {
+            Err(rejection) if !is_optional => return Err(whole_write(rejection)),
+            space => space.is_ok(),
+        };
         let (outcome, written) = match planned {
             Ok(plans) => {
                 let sums = plans.iter().filter_map(|planned| match planned {
@@ -80,6 +85,9 @@ impl State {
                 Err(rejected),
             ),
         };
+        if !is_stored {
+            return written;
+        }
         self.add_recent_write(WriteRow {
             revision: self.revision(),
             id,

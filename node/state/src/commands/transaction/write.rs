@@ -40,6 +40,11 @@ impl Write {
         created.map(|(_, task)| task)
     }
 
+    pub fn only_extends(&self) -> bool {
+        let is_extend = |effect: &Effect| matches!(effect, Effect::Extend(_) | Effect::Progress(_));
+        !self.effects.is_empty() && self.effects.iter().all(is_extend)
+    }
+
     pub fn adds_data(&self) -> bool {
         self.effects.iter().any(|effect| effect.rule().adds_data())
     }

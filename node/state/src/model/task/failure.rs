@@ -12,6 +12,8 @@ pub(crate) const EXPIRED: &str = "\0too late";
 
 pub(crate) const TIMED_OUT: &str = "\0ran too long";
 
+pub(crate) const LEASE_EXPIRED: &str = "\0lease expired";
+pub(crate) const PAYLOAD_LOST: &str = "\0payload lost";
 const TOO_MANY_EXPIRATIONS: &str = "\0leases ran out ";
 
 /// The error of a task that was discarded after too many lease expirations.
@@ -28,6 +30,8 @@ pub(crate) fn message(error: &str) -> Cow<'_, str> {
     match error {
         EXPIRED => "expired before it started".into(),
         TIMED_OUT => "the attempt timed out".into(),
+        LEASE_EXPIRED => "the lease expired".into(),
+        PAYLOAD_LOST => "the payload was lost: it is damaged on the disk of every member".into(),
         error => match error.strip_prefix(TOO_MANY_EXPIRATIONS) {
             Some(leases) => format!("abandoned: {leases} leases ran out").into(),
             None => error.into(),

@@ -5,6 +5,7 @@ mod eviction;
 mod floods;
 mod rejections;
 mod survey;
+mod workers;
 
 use taskstore_proto::v1;
 
@@ -38,6 +39,12 @@ fn quota(pattern: &str, memory_bytes: u64) -> Command {
 fn world() -> World {
     let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
     world.one(budgets(BUDGET, 8 * BUDGET));
+    world
+}
+
+fn latest_world() -> World {
+    let mut world = world();
+    world.one(Command::SetLevel(crate::model::Level::LATEST));
     world
 }
 

@@ -62,6 +62,9 @@ impl Model {
             self.record_error(task, &format!("abandoned: {most} leases ran out"));
             self.discard(task);
         } else {
+            if self.level >= 8 {
+                self.record_error(task, "the lease expired");
+            }
             self.retry_after(task, wait);
         }
     }

@@ -65,20 +65,6 @@ impl Member {
     fn file_sizes(&self) -> Vec<u64> {
         self.payload_files().into_values().collect()
     }
-
-    /// Which checkpoints a start would accept, newest first.
-    fn usable(&self) -> Vec<bool> {
-        let scanned = scan(
-            self.store.snapshots().dir(),
-            &identity(),
-            Verification::HeaderOnly,
-        );
-        scanned
-            .unwrap()
-            .iter()
-            .map(|it| it.good.is_some())
-            .collect()
-    }
 }
 
 fn flip(path: &std::path::Path, offset: usize) {
@@ -221,38 +207,48 @@ async fn an_idle_store_erases_a_deleted_payload_within_a_day() {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_a_shared_file_stops_the_member_until_its_task_is_deleted() {
+async fn the_scrub_finds_damage_and_checkpoints_continue_until_it_is_repaired() {
     let mut member = Member::with_a_shared_file().await;
-    flip(&member.payload_files().pop_first().unwrap().0, 7_500);
-    assert_eq!(
-        (0..24)
-            .filter(|round| member.store.scrub(*round)().is_err())
-            .count(),
-        1
-    );
-    member.store.exit_if_damaged();
-    assert_eq!(
-        (member.fatal().len(), member.usable()),
-        (1, vec![false, false])
-    );
-    let error = member
-        .store
-        .snapshots()
-        .newest()
-        .unwrap()
-        .export()
-        .unwrap_err();
-    assert_eq!(error.to_string(), r#"the payload of task "t7" is damaged"#);
+    let file = member.payload_files().pop_first().unwrap().0;
+    let intact = Bytes::from(fs::read(&file).unwrap());
+    flip(&file, 7_500);
+    flip(&file, 8_500);
+    (0..24).for_each(|round| member.store.scrub(round)().unwrap());
+    let damaged = member.store.damaged_payloads().await.unwrap();
+    assert_eq!(Vec::from_iter(damaged.iter().map(|it| it.seq)), [8, 9]);
 
-    fs::remove_file(member.store.snapshots().dir().join("verify-payloads")).unwrap();
-    assert_eq!(member.usable(), [true, true]);
-    member.delete(7..8).await;
+    member.delete(10..100).await;
+    let error = member.cut().await.unwrap().export().unwrap_err();
+    assert_eq!(error.to_string(), r#"the payload of task "t7" is damaged"#);
+    assert!(member.file_sizes() == [100_000] && member.fatal().is_empty());
+
+    let copies = vec![
+        (damaged[0], intact.slice(7_000..8_000)),
+        (damaged[1], vec![1; 1_000].into()),
+    ];
+    assert_eq!(member.store.repair(copies).await.unwrap(), 1);
+    assert!(!member.store.needs_checkpoint());
+    member.apply(vec![Command::LosePayloads(vec![9])]).await;
+    assert_eq!(member.store.damaged_payloads().await.unwrap(), []);
+    assert!(member.store.needs_checkpoint());
+    member.cut().await.unwrap().export().unwrap();
+    assert!(!member.store.needs_checkpoint());
+    member.restart().has_payloads(0..8, 1_000).await;
+}
+
+#[tokio::test]
+async fn damaged_rows_are_written_again_from_memory() {
+    let member = Member::with_a_shared_file().await;
+    let newest = member.store.snapshots().newest().unwrap();
+    flip(newest.path(), newest.bytes as usize / 2);
+    newest.export().unwrap_err();
+    assert!(member.store.needs_checkpoint());
     member.cut().await.unwrap().export().unwrap();
 }
 
 #[tokio::test]
 async fn damage_that_only_the_newest_checkpoint_has_falls_back_to_the_older() {
-    for damage in ["rows", "payload", "truncated", "missing"] {
+    for damage in ["rows", "truncated", "missing"] {
         let mut member = Member::with_a_shared_file().await;
         let older = member.index;
         member.create(100..101, 1_000).await;
@@ -260,7 +256,6 @@ async fn damage_that_only_the_newest_checkpoint_has_falls_back_to_the_older() {
         let (file, _) = member.payload_files().pop_last().unwrap();
         match damage {
             "rows" => flip(newest.path(), newest.bytes as usize / 2),
-            "payload" => flip(&file, 0),
             "truncated" => fs::write(file, []).unwrap(),
             _ => fs::remove_file(file).unwrap(),
         }
@@ -271,9 +266,34 @@ async fn damage_that_only_the_newest_checkpoint_has_falls_back_to_the_older() {
             (older, vec![100_000]),
             "{damage}"
         );
-        assert!(!member.store.snapshots().has_damage());
         member.has_payloads(0..100, 1_000).await;
     }
+}
+
+/// A kill between a rename and its sync leaves a directory whose older content may come back.
+#[tokio::test]
+async fn a_start_syncs_the_directory_before_it_removes_a_payload_file() {
+    struct Steps(Mutex<Vec<bool>>);
+    impl Watcher for Steps {
+        fn before(&self, step: DiskStep, operation: FileOp<'_>) -> io::Result<()> {
+            if step == DiskStep::PayloadsRemove || matches!(operation, FileOp::SyncDirectory(_)) {
+                self.0
+                    .lock()
+                    .unwrap()
+                    .push(step == DiskStep::PayloadsRemove);
+            }
+            Ok(())
+        }
+
+        fn after(&self, _: DiskStep, _: FileOp<'_>, _: bool) {}
+    }
+    let member = Member::with_a_shared_file().await;
+    let dir = member.store.snapshots().dir().to_owned();
+    fs::write(dir.join("0000000099.payloads"), "unnamed").unwrap();
+    let steps = Arc::new(Steps(Mutex::default()));
+    let _watching = watch_steps(&dir, steps.clone());
+    let _member = member.restart();
+    assert_eq!(*steps.0.lock().unwrap(), [false, true]);
 }
 
 #[tokio::test]

@@ -264,15 +264,12 @@ class TaskOperations(BaseClient):
 
         A task must have all given `labels`. Without `states`, `RUN` retries only discarded tasks, and with
         `error` or `fingerprint` also retrying ones. `since` matches tasks that finished after this time, or
-        within this many seconds.
+        within this many seconds. A filter that is given must not be empty.
         """
-        task_filter: dict[str, object] = {
-            "queue": queue,
-            "states": _as_list(states),
-            **_filter_fields(filters),
-        }
-        if labels:
-            task_filter["labels"] = _as_list(labels)
+        lists = {"states": states, "labels": labels}
+        given = {name: _as_list(items) for name, items in lists.items() if items != ()}
+        _reject_empty({**given, "kind": filters.get("kind", True)})
+        task_filter: dict[str, object] = {"queue": queue, **given, **_filter_fields(filters)}
         if since is not None:
             task_filter["finished_from_ms"] = _past_ms(since)
         changed = 0
@@ -338,13 +335,17 @@ class TaskOperations(BaseClient):
 def _filter_fields(filters: TaskFilter) -> dict[str, object]:
     """Return only the given fields, because older stores reject unknown ones."""
     fields: dict[str, Any] = dict(filters)
-    for name in "group", "error", "fingerprint":
-        if name in fields and not fields[name]:
-            raise ValueError(f"{name} must not be empty, because that would select every task")
+    _reject_empty({name: value for name, value in fields.items() if name in {"group", "error", "fingerprint"}})
     for name, field in ("after", "since_ms"), ("before", "before_ms"):
         if name in fields:
             fields[field] = _past_ms(fields.pop(name))
     return fields
+
+
+def _reject_empty(filters: dict[str, object]) -> None:
+    for name, value in filters.items():
+        if not value:
+            raise ValueError(f"{name} must not be empty, because that would select every task")
 
 
 def _past_ms(when: datetime | Seconds) -> int:

@@ -1,0 +1,174 @@
+//! Tests that a damaged payload costs at most its own task.
+
+use std::fs;
+use std::path::PathBuf;
+
+use taskstore_api::{TaskStoreClient, v1};
+
+use crate::support::{Cluster, TIMEOUT, claim, create_in, create_with, get};
+
+const TASKS: usize = 8;
+const PAYLOAD_BYTES: usize = 1_000;
+
+fn payload(number: usize) -> Vec<u8> {
+    vec![b'a' + number as u8; PAYLOAD_BYTES]
+}
+
+/// Every member has the tasks `a0` to `a7` in one payload file, which both of its checkpoints name.
+async fn with_payload_file(members: usize) -> (Cluster, TaskStoreClient) {
+    let cluster = Cluster::with_small_logs(env!("CARGO_BIN_EXE_taskstore"), members).await;
+    let all = Vec::from_iter(0..members);
+    let client = cluster.client(&all).with_deadline(TIMEOUT);
+    for number in 0..TASKS {
+        let create = create_with(&format!("a{number}"), payload(number));
+        client.create(create).await.unwrap();
+    }
+    checkpoint_all(&cluster).await;
+    (cluster, client)
+}
+
+async fn checkpoint_all(cluster: &Cluster) {
+    let written = cluster.raft(cluster.leader().await).await.last_log_index;
+    for index in 0..cluster.members.len() {
+        cluster
+            .until_raft(index, |raft| raft.applied_index >= written)
+            .await;
+        cluster.snapshot(index).await.unwrap();
+    }
+}
+
+/// Writes until no log has the payloads any more.
+async fn purge_logs(cluster: &Cluster, client: &TaskStoreClient) {
+    for number in 0..80 {
+        let mut create = create_with(&format!("filler{number}"), vec![0; 16_000]);
+        create.namespace = "other".into();
+        let id = client.create(create).await.unwrap().id;
+        let namespace = "other".into();
+        client
+            .delete(v1::DeleteRequest { namespace, id })
+            .await
+            .unwrap();
+    }
+    // A compaction leaves a second copy, until both checkpoints are newer.
+    for id in ["x", "y", "z"] {
+        let mut empty = create_with(id, Vec::new());
+        empty.namespace = "other".into();
+        client.create(empty).await.unwrap();
+        checkpoint_all(cluster).await;
+    }
+}
+
+fn payload_file(cluster: &Cluster, index: usize) -> PathBuf {
+    let files = bench::disk::files(&cluster.data_dir(index)).unwrap();
+    let mut paths = files.into_iter().map(|(path, _)| path);
+    let is_it = |path: &PathBuf| {
+        path.extension().is_some_and(|it| it == "payloads")
+            && fs::read(path).unwrap().starts_with(b"aaa")
+    };
+    paths.find(is_it).unwrap()
+}
+
+/// Restarts the member, so that it has no payload in memory.
+async fn damage(cluster: &mut Cluster, index: usize, change: impl FnOnce(PathBuf)) {
+    cluster.kill(index);
+    change(payload_file(cluster, index));
+    cluster.start(index);
+    cluster.until_ready(index).await;
+}
+
+fn flip(numbers: &[usize]) -> impl FnOnce(PathBuf) {
+    move |path| {
+        let mut bytes = fs::read(&path).unwrap();
+        numbers
+            .iter()
+            .for_each(|number| bytes[number * PAYLOAD_BYTES + 500] ^= 1);
+        fs::write(path, bytes).unwrap();
+    }
+}
+
+/// Claims every task, and returns the numbers of those that are dead-lettered instead.
+async fn lost(client: &TaskStoreClient) -> Vec<usize> {
+    let all = v1::ClaimRequest {
+        tasks_max: 100,
+        ..claim(0)
+    };
+    let claimed = client.claim(all).await.unwrap().tasks;
+    let mut lost = Vec::new();
+    for number in 0..TASKS {
+        let id = format!("a{number}");
+        match claimed
+            .iter()
+            .flat_map(|it| &it.task)
+            .find(|it| it.id == id)
+        {
+            Some(task) => assert_eq!(task.payload, payload(number)),
+            None => {
+                let task = client.get(get(&id)).await.unwrap();
+                assert_eq!(task.state(), v1::TaskState::Discarded, "{id}");
+                assert!(task.error.contains("payload was lost"), "{}", task.error);
+                lost.push(number);
+            }
+        }
+    }
+    client.create(create_in("bystander", "b")).await.unwrap();
+    lost
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_member_dead_letters_only_the_tasks_whose_payloads_are_lost() {
+    let truncate = |path: PathBuf| {
+        let file = fs::File::options().write(true).open(path).unwrap();
+        file.set_len(6_500).unwrap();
+    };
+    type Change = Box<dyn FnOnce(PathBuf)>;
+    let cases: [(Change, Vec<usize>); 3] = [
+        (Box::new(flip(&[3, 4])), vec![3, 4]),
+        (Box::new(truncate), vec![6, 7]),
+        (
+            Box::new(|path| fs::remove_file(path).unwrap()),
+            Vec::from_iter(0..TASKS),
+        ),
+    ];
+    for (change, expected) in cases {
+        let (mut cluster, client) = with_payload_file(1).await;
+        purge_logs(&cluster, &client).await;
+        damage(&mut cluster, 0, change).await;
+        assert_eq!(lost(&client).await, expected);
+        let count = format!("taskstore_payloads_lost_total {}", expected.len());
+        cluster.until_metric(0, &count).await;
+        for number in expected {
+            cluster.until_logged(0, &format!("id=\"a{number}\"")).await;
+        }
+        cluster.snapshot(0).await.unwrap();
+        cluster.kill(0);
+        cluster.start(0);
+        cluster.until_ready(0).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_member_repairs_recent_payloads_from_its_log() {
+    let (mut cluster, client) = with_payload_file(1).await;
+    damage(&mut cluster, 0, flip(&[0, 7])).await;
+    assert_eq!(lost(&client).await, [0; 0]);
+    cluster
+        .until_metric(0, "taskstore_payloads_repaired_total 2")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_repair_each_other_and_lose_only_what_none_has() {
+    let (mut cluster, client) = with_payload_file(3).await;
+    purge_logs(&cluster, &client).await;
+    let intact = fs::read(payload_file(&cluster, 0)).unwrap();
+    for (index, numbers) in [[1, 2, 5], [2, 3, 5], [1, 3, 5]].iter().enumerate() {
+        damage(&mut cluster, index, flip(numbers)).await;
+    }
+    let leader = cluster.leader().await;
+    assert_eq!(lost(&client).await, [5]);
+    cluster
+        .until_metric(leader, "taskstore_payloads_repaired_total 2")
+        .await;
+    let repaired = fs::read(payload_file(&cluster, leader)).unwrap();
+    assert!(repaired[..5 * PAYLOAD_BYTES] == intact[..5 * PAYLOAD_BYTES]);
+}
