@@ -3671,6 +3671,21 @@ spec:
                       x-kubernetes-validations:
                       - message: 'must be a duration from 1ms to 3650d, with a unit: ms, s, m, h or d'
                         rule: 'self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 3650 : self.matches(''^([0-9]+(h|m|s|ms))+$'') && duration(self) >= duration(''1ms'') && duration(self) <= duration(''315360000000ms'')'
+                    groupRateLimit:
+                      description: 'Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window. At most 1,000,000.'
+                      format: int64
+                      maximum: 1000000
+                      minimum: 1
+                      type: integer
+                    groupRatePeriod:
+                      description: Period of the rate limit per group. Defaults to 1 second. From 1ms to 1d.
+                      maxLength: 24
+                      minLength: 2
+                      pattern: ^([0-9]{1,5}d|([0-9]{1,6}h)?([0-9]{1,7}m)?([0-9]{1,9}s)?([0-9]{1,12}ms)?)$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be a duration from 1ms to 1d, with a unit: ms, s, m, h or d'
+                        rule: 'self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''^([0-9]+(h|m|s|ms))+$'') && duration(self) >= duration(''1ms'') && duration(self) <= duration(''86400000ms'')'
                     maxAttempts:
                       description: Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At most 1,000.
                       format: int64

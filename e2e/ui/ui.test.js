@@ -42,7 +42,12 @@ async function seed() {
   await post(`${mail}/tasks:claim`, { tasks_max: 2, lease_ms: HOUR_MS, worker: "mailer-1" });
   await post(`${mail}/tasks:claim`, { lease_ms: HOUR_MS, worker: SHORT_MARKUP });
   const payload = JSON.stringify({ total: 12.5, note: MARKUP, big: "BIG" }).replace('"BIG"', "12345678901234567890");
-  await post("shop/queues/orders/tasks", { id: "bad", kind: MARKUP, content_type: "application/json", payload: base64(payload) });
+  await post("shop/queues/orders/tasks", {
+    id: "bad",
+    kind: MARKUP,
+    content_type: "application/json",
+    payload: base64(payload),
+  });
   await settle("shop/queues/orders", "fail", { error: `first ${MARKUP}`, retry_after_ms: 0 });
   await settle("shop/queues/orders", "fail", { error: MARKUP, retry_after_ms: HOUR_MS });
   await post("bank/queues/transfers/tasks", { id: "later", not_before_ms: Date.now() + 24 * HOUR_MS });
@@ -71,7 +76,8 @@ beforeEach(async () => {
   });
   // The console also logs each error response, and some tests expect those.
   page.on("console", (message) => {
-    if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) consoleErrors.push(message.text());
+    if (message.type() === "error" && !message.text().startsWith("Failed to load resource"))
+      consoleErrors.push(message.text());
   });
   page.on("pageerror", (error) => consoleErrors.push(String(error)));
 });
@@ -192,7 +198,14 @@ test("a burst into a new queue counts toward its rate", async () => {
 });
 
 test("rates and charts follow the store's history", async () => {
-  const sample = (ago_ms, created_total, available = 0) => ({ ago_ms, created_total, available, retryable: 0, completed_total: 0, failed_total: 0 });
+  const sample = (ago_ms, created_total, available = 0) => ({
+    ago_ms,
+    created_total,
+    available,
+    retryable: 0,
+    completed_total: 0,
+    failed_total: 0,
+  });
   const queue = (name, ...recent) => {
     const { ago_ms, ...stats } = recent.pop();
     return { namespace: "history", queue: name, recent, stats: { ...stats, oldest_available_ms: 0 } };
@@ -279,7 +292,11 @@ test("workers are listed with their running tasks", async () => {
   await assertNoInjection();
   await createTasks("media/queues/videos", 1, () => ({ id: "clip" }));
   const { tasks } = await post("media/queues/videos/tasks:claim", { lease_ms: HOUR_MS, worker: "encoder-7" });
-  await post("media/tasks/clip:extend", { lease_token: tasks[0].lease_token, lease_ms: HOUR_MS, progress: "frame 120" });
+  await post("media/tasks/clip:extend", {
+    lease_token: tasks[0].lease_token,
+    lease_ms: HOUR_MS,
+    progress: "frame 120",
+  });
   await row("clip encoder-7 media/videos frame 120").getByRole("link", { name: "clip" }).click();
   await visible(page.getByText("is running on encoder-7."));
 });
@@ -301,7 +318,9 @@ test("schedules are listed by namespace and link to their last task", async () =
 });
 
 test("records are browsed by prefix, page by page", async () => {
-  const effects = Array.from({ length: 60 }, (_, index) => ({ put: { key: `users/${100 + index}`, value: base64(`${index}`) } }));
+  const effects = Array.from({ length: 60 }, (_, index) => ({
+    put: { key: `users/${100 + index}`, value: base64(`${index}`) },
+  }));
   await post("crm/records:write", { effects: [...effects, { put: { key: "..", value: base64("dots") } }] });
   await open("#/records/crm");
   await link("..").click();
@@ -383,6 +402,38 @@ test("dead-lettered tasks can be retried, and waiting ones cancelled", async () 
   await visible(page.getByText("No tasks."));
 });
 
+test("a workflow with 10,000 children is drawn, leads to its failed step, and is retried and cancelled", async () => {
+  const create = (queue, task) => ({ create: { queue, task } });
+  const effects = [
+    create("mail", { id: "notify", kind: "notify", needs_success: true }),
+    create("reports", { id: "merge", kind: MARKUP, parent: "notify", needs_success: true }),
+    create("parts", { id: "first", parent: "merge" }),
+  ];
+  await post("flows/records:write", { effects });
+  for (let batch = 0; batch < 10; batch++) {
+    await createTasks("flows/queues/parts", 1_000, (index) => ({ id: `part-${batch}-${index}`, parent: "merge" }));
+  }
+  await createTasks("flows/queues/last", 1, () => ({ id: "broken", parent: "merge" }));
+  await settle("flows/queues/last", "fail", { error: "ValueError: no such page", discard: true });
+
+  await open("#/tasks/flows/notify");
+  await visible(button("All 10,004"));
+  await visible(page.locator(".step", { hasText: "no such page" }));
+  await visible(page.getByText("9,973 more unfinished"));
+  assert.ok((await page.locator(".step").count()) < 40);
+  if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT, fullPage: true });
+  await button("Available 10,001").click();
+  await button("Next steps").click();
+  await visible(link("part-0-29"));
+  await button("Retry workflow").click();
+  await button("Retry 1 step").click();
+  await visible(button("Available 10,002"));
+  await button("Cancel workflow").click();
+  await button("Cancel 10,004 steps").click();
+  await visible(button("Cancelled 10,004"));
+  await post("flows/tasks:act", { action: "DELETE", workflow: "notify" });
+});
+
 test("one filter in the URL selects the list, the failure groups and the bulk action", async () => {
   const queue = "shop/queues/filtered";
   const fail = async (id, { error = "Gateway & 50% down?", ...task } = {}) => {
@@ -401,7 +452,14 @@ test("one filter in the URL selects the list, the failure groups and the bulk ac
   await fail("other-group", { group: "bob" });
   const before = await fail("late");
   await open("#/queues/shop/filtered");
-  const typed = { "Error contains": "gateway & 50% down?", Kind: "sms", Labels: "a=1, b", Group: "ada", Since: since, Before: before };
+  const typed = {
+    "Error contains": "gateway & 50% down?",
+    Kind: "sms",
+    Labels: "a=1, b",
+    Group: "ada",
+    Since: since,
+    Before: before,
+  };
   for (const [label, text] of Object.entries(typed)) await field(label).fill(text);
   await button("Apply").click();
   await listShows("wanted");
@@ -512,7 +570,7 @@ test("a child links to its parent", async () => {
   await post("shop/queues/reports/tasks:batch", { tasks });
   await settle("shop/queues/reports", "fail", { discard: true });
   await open("#/tasks/shop/part-2");
-  await link("report").click();
+  await link("report").first().click();
   await visible(heading("report"));
   await visible(page.getByText("Waiting for its children to finish."));
   await visible(page.getByText("1 unfinished, 1 failed"));
@@ -642,7 +700,10 @@ test("after a bad deploy, three clicks from the overview retry exactly the new f
   const redelivered = await work("prod", "mail", 4_000, () => ["complete"]);
   assert.deepEqual(redelivered.sort(), broken.sort());
   const { tasks } = await get("prod/queues/mail/tasks?states=DISCARDED&page_size=1000");
-  assert.deepEqual(tasks.map(({ id }) => id), bounced);
+  assert.deepEqual(
+    tasks.map(({ id }) => id),
+    bounced,
+  );
   await pollNow();
   await visible(link("Completed 34,000"));
 });

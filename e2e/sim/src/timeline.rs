@@ -52,6 +52,8 @@ pub enum Milestone {
     Resized,
     VolumeExpanded,
     GrownByReplacement,
+    WorkflowResumed,
+    GroupThrottled,
     Restored,
     RestoredInPlace,
     LosslessTakeover,

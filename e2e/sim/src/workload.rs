@@ -1,5 +1,7 @@
 //! Producers, workers and record users, which call a store through the real Rust client and record what it returns.
 
+mod workflows;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -64,7 +66,8 @@ impl Client {
         }
         let (key, incarnation) = ((self.store, self.namespace), self.client.incarnation());
         history().configured_in.entry(key).or_insert(incarnation);
-        let new_work = async { tokio::join!(self.produce(), self.use_records()) };
+        let new_work =
+            async { tokio::join!(self.produce(), self.use_records(), self.run_workflows()) };
         tokio::join!(self.finishing.run_until_cancelled(new_work), self.work());
     }
 

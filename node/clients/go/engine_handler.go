@@ -61,6 +61,8 @@ func (a *attempt) run(ctx context.Context, handle handler, wrap middleware) (set
 func (e *engine) failed(ctx context.Context, a *attempt, err error) v1.Settle {
 	settle := incompletion(a.task.lease(), err)
 	switch fail := settle.Fail; {
+	case errors.As(err, new(unknownKindError)):
+		e.log.Warn("a task waits for another worker", "id", a.task.ID, "queue", a.task.Queue, "error", err)
 	case fail == nil:
 	case context.Cause(ctx) == ErrShutdown && !fail.Discard && fail.RetryAfterMs == nil:
 		// The task is not to blame.

@@ -91,19 +91,13 @@ func (q Queue[P, R]) CreateEffect(payload P, options Options) Effect {
 // Result waits for a task to finish, or for the context to end. If the task was discarded or cancelled, the error is a
 // [*TaskFailedError].
 func (q Queue[P, R]) Result(ctx context.Context, s *Store, id string) (R, error) {
-	var result R
 	for {
 		task, err := s.Await(ctx, id, 30*time.Second)
-		switch {
-		case err != nil:
-			return result, err
-		case task.State == StateCompleted:
-			if err := decode(task.RawResult, &result); err != nil {
-				return result, fmt.Errorf("taskstore: decode the result of task %s: %w", id, err)
-			}
-			return result, nil
-		case task.State.Finished():
-			return result, &TaskFailedError{task}
+		if err != nil {
+			return *new(R), err
+		}
+		if task.State.Finished() {
+			return q.DecodeResult(task)
 		}
 	}
 }

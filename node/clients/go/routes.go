@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"time"
 )
 
 type handler func(context.Context, *attempt) (result any, err error)
@@ -27,5 +28,21 @@ func (r routes) dispatch(ctx context.Context, a *attempt) (any, error) {
 			return handle(ctx, a)
 		}
 	}
-	return nil, fmt.Errorf("no handler for kind %q", a.task.Kind)
+	err := fmt.Errorf("no handler for kind %q", a.task.Kind)
+	waited := min(time.Since(a.task.CreatedAt), time.Since(a.task.NotBefore))
+	if waited >= unknownKindWait {
+		return nil, err
+	}
+	return nil, unknownKindError{err, releaseError(min(max(waited/10, time.Second), time.Minute))}
 }
+
+// How long a task waits for a worker that knows its kind, before that counts as a failure.
+const unknownKindWait = time.Hour
+
+// An unknownKindError releases its task, and is logged.
+type unknownKindError struct {
+	error
+	release releaseError
+}
+
+func (e unknownKindError) Unwrap() error { return e.release }

@@ -3,13 +3,7 @@ package taskstore
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"sync"
 	"time"
-
-	v1 "taskstore.dev/go/internal/v1"
 )
 
 // Outcome is how an attempt in [Queue.RunHandler] ended.
@@ -52,52 +46,4 @@ func (q Queue[P, R]) RunHandler(
 		o.Discarded = settle.Fail.Discard
 	}
 	return o
-}
-
-var errRecorder = fmt.Errorf("taskstore: a Recorder only creates tasks: %w", errors.ErrUnsupported)
-
-// Recorder captures what a producer creates, for tests. See [Queue.Recorded].
-type Recorder struct {
-	// Store validates and records the tasks of [Queue.Create], [Queue.CreateMany] and [CreateTx], without deduplicating
-	// them. Its other calls return [errors.ErrUnsupported].
-	Store *Store
-
-	mu    sync.Mutex
-	tasks map[string][]v1.NewTask
-}
-
-// NewRecorder returns an empty recorder. It ignores the connection settings.
-func NewRecorder(config Config) *Recorder {
-	r := &Recorder{Store: newStore(config.withDefaults(), &cluster{}, 0), tasks: map[string][]v1.NewTask{}}
-	r.Store.recorder = r
-	return r
-}
-
-func (r *Recorder) record(queue string, task v1.NewTask) (Created, error) {
-	if err := validate(queue, &task); err != nil {
-		return Created{}, err
-	}
-	task.Payload, task.Labels = slices.Clone(task.Payload), slices.Clone(task.Labels)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.tasks[queue] = append(r.tasks[queue], task)
-	return Created{ID: task.ID}, nil
-}
-
-// Recorded returns the queue's tasks in creation order: those of its default Kind, if it has one. A Delay appears as
-// NotBefore. It panics if a payload is not a valid P.
-func (q Queue[P, R]) Recorded(r *Recorder) (tasks []NewTask[P]) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, recorded := range r.tasks[q.name] {
-		if kind := q.kind(); kind != "" && kind != recorded.Kind {
-			continue
-		}
-		task, err := q.Decode(TaskInfo{ID: recorded.ID, State: StateRunning, RawPayload: recorded.Payload})
-		if err != nil {
-			panic(err)
-		}
-		tasks = append(tasks, NewTask[P]{task.Payload, readOptions(&recorded)})
-	}
-	return tasks
 }

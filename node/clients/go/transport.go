@@ -99,6 +99,8 @@ func (c *cluster) observe(header http.Header) {
 
 // A transport sends requests to the current member, and fails over to the next one.
 type transport struct {
+	// If set, it takes the requests.
+	recorder *Recorder
 	*cluster
 	// One per member.
 	pools   []*http.Transport
@@ -136,6 +138,9 @@ func (t *transport) send(ctx context.Context, r request, out any) error {
 
 // resume is send for a call that has a history.
 func (t *transport) resume(ctx context.Context, r request, out any, start time.Time, history attempts) error {
+	if t.recorder != nil {
+		return t.recorder.respond(r, out)
+	}
 	if len(t.members) == 0 {
 		return errRecorder
 	}

@@ -67,6 +67,9 @@ const WaitTurn Wait = "TURN"
 // The namespace is full, and has no space for another lease until a running task ends.
 const WaitCapacity Wait = "CAPACITY"
 
+// The task's group is at its rate limit.
+const WaitGroupRate Wait = "GROUP_RATE"
+
 // Options are the options of a new task. All are optional.
 type Options struct {
 	// Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new
@@ -122,6 +125,10 @@ type Options struct {
 	// never.
 	StartBy time.Time
 
+	// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
+	// retried.
+	NeedsSuccess bool
+
 	// Trace context: the W3C traceparent header.
 	Traceparent string
 
@@ -151,6 +158,7 @@ func readOptions(w *v1.NewTask) (m Options) {
 	m.Labels = w.Labels
 	m.Timeout = time.Duration(w.RunMsMax)
 	m.StartBy = time.Time(w.StartByMs)
+	m.NeedsSuccess = w.NeedsSuccess
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -172,6 +180,7 @@ func (m *Options) wire() (w v1.NewTask) {
 	w.Labels = m.Labels
 	w.RunMsMax = v1.Duration(m.Timeout)
 	w.StartByMs = v1.Time(m.StartBy)
+	w.NeedsSuccess = m.NeedsSuccess
 	w.Traceparent = m.Traceparent
 	w.Tracestate = m.Tracestate
 	return w
@@ -286,6 +295,9 @@ type TaskInfo struct {
 	// never.
 	StartBy time.Time
 
+	// Whether the task runs only if all its children complete.
+	NeedsSuccess bool
+
 	Traceparent string
 
 	Tracestate string
@@ -327,6 +339,7 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.Labels = w.Labels
 	m.Timeout = time.Duration(w.RunMsMax)
 	m.StartBy = time.Time(w.StartByMs)
+	m.NeedsSuccess = w.NeedsSuccess
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -428,6 +441,14 @@ type QueueSettings struct {
 	// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
 	// it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
 	MaxBytes uint64
+
+	// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
+	// window. At most 1,000,000. The API calls it group_starts_max.
+	GroupRateLimit int
+
+	// Period of the rate limit per group. Defaults to 1 second. At most 1 day. The API calls it
+	// group_starts_per_ms.
+	GroupRatePeriod time.Duration
 }
 
 func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
@@ -447,6 +468,8 @@ func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
 	m.Ordered = w.Ordered
 	m.MaxLength = w.MaxLength
 	m.MaxBytes = w.MaxBytes
+	m.GroupRateLimit = w.GroupStartsMax
+	m.GroupRatePeriod = time.Duration(w.GroupStartsPerMs)
 	return m
 }
 
@@ -464,6 +487,8 @@ func (m *QueueSettings) wire() (w v1.QueueRules) {
 	w.Ordered = m.Ordered
 	w.MaxLength = m.MaxLength
 	w.MaxBytes = m.MaxBytes
+	w.GroupStartsMax = m.GroupRateLimit
+	w.GroupStartsPerMs = v1.Duration(m.GroupRatePeriod)
 	return w
 }
 

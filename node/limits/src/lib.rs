@@ -132,6 +132,8 @@ pub const RESERVATIONS_MAX: usize = 64;
 pub const RESERVATION_MEMBERS_MAX: u32 = 64;
 /// Items of each kind that one tick handles: expired leases, due tasks and finished rows.
 pub const TICK_ITEMS_MAX: usize = 10_000;
+/// The most steps that a workflow may have to be read or changed as a whole, which blocks apply.
+pub const WORKFLOW_STEPS_MAX: usize = 100_000;
 
 /// Bytes of one Raft entry, and of one batch of entries sent to a follower.
 pub const ENTRY_BYTES_MAX: usize = scaled(4 << 20);

@@ -137,4 +137,6 @@ features! {
     8 EvictOldFirst          "A namespace loses recent tasks last in all its queues. Before, only within the largest.";
     8 ExpirationErrors       "Every lease expiration is recorded as an error. Before, only the last.";
     8 LostPayloads           "A task whose payload no member has intact is dead-lettered.";
+    8 Workflows              "A task can require its children to succeed, and an action can apply to a whole workflow.";
+    8 GroupRateLimits        "A queue can limit the rate of each group.";
 }

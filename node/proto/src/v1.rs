@@ -1966,6 +1966,9 @@ pub struct NewTask {
     /// means never.
     #[prost(uint64, tag = "16")]
     pub start_by_ms: u64,
+    /// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried.
+    #[prost(bool, tag = "17")]
+    pub needs_success: bool,
     /// Trace context: the W3C traceparent header.
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
@@ -2072,6 +2075,9 @@ pub struct Task {
     /// means never.
     #[prost(uint64, tag = "32")]
     pub start_by_ms: u64,
+    /// Whether the task runs only if all its children complete.
+    #[prost(bool, tag = "33")]
+    pub needs_success: bool,
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
     #[prost(string, tag = "101")]
@@ -2824,7 +2830,7 @@ impl ::prost::Name for FailureGroup {
         "/taskstore.v1.FailureGroup".into()
     }
 }
-/// Set either ids or filter.
+/// Set one of ids, filter and workflow.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ActRequest {
     #[prost(string, tag = "1")]
@@ -2836,6 +2842,10 @@ pub struct ActRequest {
     pub filter: ::core::option::Option<Filter>,
     #[prost(enumeration = "Action", tag = "4")]
     pub action: i32,
+    /// Id of any step of a workflow. The action applies to all its steps atomically. RUN retries those that are
+    /// dead-lettered or cancelled.
+    #[prost(string, tag = "5")]
+    pub workflow: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ActRequest {
     const NAME: &'static str = "ActRequest";
@@ -2852,7 +2862,7 @@ pub struct ActResponse {
     /// One result per id, in request order.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<ActResult>,
-    /// Number of tasks changed through the filter.
+    /// Number of tasks changed through the filter or the workflow.
     #[prost(uint64, tag = "2")]
     pub tasks: u64,
     /// True if the call ran out of time before it reached every matching task. Repeat it to continue.
@@ -3010,6 +3020,86 @@ impl ::prost::Name for ListResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.ListResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetWorkflowRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// Id of any step. Percent-encoded in an HTTP path.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// List only the children of this step: the steps that it directly waits for. The state is then that of the
+    /// step, and counts are omitted.
+    #[prost(bool, tag = "3")]
+    pub children: bool,
+    /// List only steps in these states.
+    #[prost(enumeration = "TaskState", repeated, tag = "4")]
+    pub states: ::prost::alloc::vec::Vec<i32>,
+    #[prost(enumeration = "View", tag = "5")]
+    pub view: i32,
+    /// Page size; 0 means 100.
+    ///
+    /// At most 1,000.
+    #[prost(uint32, tag = "6")]
+    pub page_size: u32,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "7")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetWorkflowRequest {
+    const NAME: &'static str = "GetWorkflowRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.GetWorkflowRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.GetWorkflowRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Workflow {
+    /// Id of the last step.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// RUNNING while any step is unfinished. Then DISCARDED or CANCELLED if any step is, and otherwise COMPLETED.
+    #[prost(enumeration = "TaskState", tag = "2")]
+    pub state: i32,
+    /// Number of retained steps in each state that has any.
+    #[prost(message, repeated, tag = "3")]
+    pub counts: ::prost::alloc::vec::Vec<StepCount>,
+    /// Steps in creation order, in which a step comes before those that it waits for.
+    #[prost(message, repeated, tag = "4")]
+    pub steps: ::prost::alloc::vec::Vec<Task>,
+    /// Empty on the last page.
+    #[prost(string, tag = "5")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Workflow {
+    const NAME: &'static str = "Workflow";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.Workflow".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.Workflow".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepCount {
+    #[prost(enumeration = "TaskState", tag = "1")]
+    pub state: i32,
+    #[prost(uint64, tag = "2")]
+    pub steps: u64,
+}
+impl ::prost::Name for StepCount {
+    const NAME: &'static str = "StepCount";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.StepCount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.StepCount".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3408,6 +3498,8 @@ pub enum Wait {
     Turn = 9,
     /// The namespace is full, and has no space for another lease until a running task ends.
     Capacity = 10,
+    /// The task's group is at its rate limit.
+    GroupRate = 11,
 }
 impl Wait {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3427,6 +3519,7 @@ impl Wait {
             Self::Rate => "WAIT_RATE",
             Self::Turn => "WAIT_TURN",
             Self::Capacity => "WAIT_CAPACITY",
+            Self::GroupRate => "WAIT_GROUP_RATE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3443,6 +3536,7 @@ impl Wait {
             "WAIT_RATE" => Some(Self::Rate),
             "WAIT_TURN" => Some(Self::Turn),
             "WAIT_CAPACITY" => Some(Self::Capacity),
+            "WAIT_GROUP_RATE" => Some(Self::GroupRate),
             _ => None,
         }
     }
@@ -3738,6 +3832,16 @@ pub struct QueueRules {
     /// with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
     #[prost(uint64, tag = "13")]
     pub max_bytes: u64,
+    /// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window.
+    ///
+    /// At most 1,000,000.
+    #[prost(uint32, tag = "14")]
+    pub group_starts_max: u32,
+    /// Period of the rate limit per group. Defaults to 1 second.
+    ///
+    /// At most 1 day.
+    #[prost(uint64, tag = "15")]
+    pub group_starts_per_ms: u64,
 }
 impl ::prost::Name for QueueRules {
     const NAME: &'static str = "QueueRules";
@@ -4669,6 +4773,7 @@ pub mod bounds {
     pub const LIST_KIND_BYTES_MAX: usize = 128;
     pub const LIST_GROUP_BYTES_MAX: usize = 128;
     pub const LIST_ERROR_BYTES_MAX: usize = 256;
+    pub const GET_WORKFLOW_PAGE_SIZE_MAX: u64 = 1000;
     pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
     pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;
     pub const PUT_RECORD_VALUE_BYTES_MAX: usize = 1048576;
@@ -4688,6 +4793,8 @@ pub mod bounds {
     pub const QUEUE_RULES_STARTS_PER_MS_MAX: u64 = 86400000;
     pub const QUEUE_RULES_KEEP_MS_MAX: u64 = 7776000000;
     pub const QUEUE_RULES_KEEP_TASKS_MAX: u64 = 1000000;
+    pub const QUEUE_RULES_GROUP_STARTS_MAX: u64 = 1000000;
+    pub const QUEUE_RULES_GROUP_STARTS_PER_MS_MAX: u64 = 86400000;
     pub const LIST_NAMESPACES_PAGE_SIZE_MAX: u64 = 1000;
     pub const GET_RECORDS_KEYS_MAX: usize = 1000;
     pub const LIST_RECORDS_PREFIX_BYTES_MAX: usize = 512;

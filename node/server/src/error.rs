@@ -253,7 +253,9 @@ impl From<Rejection> for Problem {
             Rejection::LeaseLost { id } => problem(Reason::LeaseLost).with("id", id),
             Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
             Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
-            Rejection::ParentStarted { id } => problem(Reason::WrongState).with("id", id),
+            Rejection::ParentStarted { id } | Rejection::NeedsSuccess { id } => {
+                problem(Reason::WrongState).with("id", id)
+            }
             Rejection::AlreadyEnded { id, state } => match state {
                 TaskState::Cancelled => problem(Reason::TaskCancelled).with("id", id),
                 _ => problem(Reason::TaskDiscarded).with("id", id),

@@ -46,6 +46,7 @@ const FILES: &[(&str, &str, &str)] = &[
     module!("queue/task-list.js"),
     module!("script.js"),
     module!("states.js"),
+    module!("task/workflow.js"),
     module!("urls.js"),
     module!("views/namespaced.js"),
     module!("views/overview.js"),

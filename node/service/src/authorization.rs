@@ -171,6 +171,9 @@ impl Requirements {
             | Request::Local(LocalRequest::CheckLeases { namespace, .. }) => {
                 self.some_queue(permission, namespace)
             }
+            Request::Local(LocalRequest::Workflow { query, .. }) => {
+                self.some_queue(permission, &query.namespace)
+            }
             Request::ListSchedules(list) => self.some_queue(permission, &list.namespace),
             Request::RunSchedule { namespace, .. } => {
                 self.some_queue(Permission::Manage, namespace);
@@ -239,7 +242,7 @@ impl Requirements {
                 self.some_queue(permission, &extend.lease.namespace);
             }
             Command::Act(act) => match &act.target {
-                Target::Ids(_) => self.some_queue(permission, &act.namespace),
+                Target::Ids(_) | Target::Workflow(_) => self.some_queue(permission, &act.namespace),
                 Target::Filter(filter) => self.queue(&act.namespace, &filter.queue),
                 Target::Found(filter, _) => self.queue(&act.namespace, &filter.queue),
             },

@@ -16,7 +16,7 @@ use taskstore_proto::v1::QueueRules;
 
 use crate::request::{Error, LocalRequest, Purpose, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
-use state::model::{Feature, Level, Name, Rejection, TaskId};
+use state::model::{Creation, Feature, Level, Name, Rejection, TaskId};
 use storage::shared_state::SharedState;
 use storage::version;
 
@@ -63,7 +63,11 @@ pub fn of_command(command: &Command) -> Level {
         Command::Settle(settles) => of_leases(settles.iter().map(|settle| &settle.lease)),
         Command::Extend(extend) => of_leases([&extend.lease]),
         Command::Tick | Command::ReserveMembers(_) | Command::SetLevel(_) => Level::FIRST,
-        Command::CreateTasks(_) => Feature::TaskDetails.level(),
+        Command::CreateTasks(create) => create
+            .tasks
+            .iter()
+            .map(Creation::level)
+            .fold(Feature::TaskDetails.level(), Level::max),
         Command::Report(..) => Feature::Progress.level(),
         Command::ConfigureQueue(set) => match &set.change {
             SettingsChange::Settings(settings) => of_settings(settings.0),
@@ -72,6 +76,7 @@ pub fn of_command(command: &Command) -> Level {
         Command::Act(act) => match &act.target {
             Target::Filter(filter) => filter.selection.level().max(Feature::TaskActions.level()),
             Target::Found(..) => Feature::SearchActions.level(),
+            Target::Workflow(_) => Feature::Workflows.level(),
             Target::Ids(_) => Feature::TaskActions.level(),
         },
         Command::CreateUnique(_) => Feature::UniqueTasks.level(),
@@ -96,11 +101,21 @@ pub fn of_command(command: &Command) -> Level {
 fn of_settings(settings: QueueRules) -> Level {
     match settings {
         QueueRules {
+            group_starts_max: 1..,
+            ..
+        }
+        | QueueRules {
+            group_starts_per_ms: 1..,
+            ..
+        } => Feature::GroupRateLimits.level(),
+        QueueRules {
             max_length: 1.., ..
         }
         | QueueRules { max_bytes: 1.., .. } => Feature::QueueLimits.level(),
         QueueRules { ordered: true, .. } => Feature::FifoGroups.level(),
         QueueRules {
+            group_starts_max: 0,
+            group_starts_per_ms: 0,
             max_length: 0,
             max_bytes: 0,
             ordered: false,
@@ -274,6 +289,32 @@ mod tests {
         };
         assert_eq!((level(false, 0, 0), level(true, 0, 0)), (3, 5));
         assert_eq!((level(true, 1, 0), level(false, 0, 1)), (6, 6));
+        assert_eq!(
+            of_settings(QueueRules {
+                group_starts_max: 1,
+                ..QueueRules::default()
+            })
+            .0,
+            8
+        );
+    }
+
+    #[test]
+    fn a_step_that_needs_success_requires_level_8_in_a_batch_and_a_transaction() {
+        let new = Creation::new(taskstore_proto::v1::NewTask {
+            needs_success: true,
+            ..Default::default()
+        });
+        let batch = state::testing::create_of("q", vec![new.clone()]);
+        let effect = state::model::CreateEffect {
+            queue: batch.queue.clone(),
+            new,
+        }
+        .at_level(Level(7));
+        let write = state::testing::records::write("r", Vec::new(), vec![effect]);
+        for command in [batch.at_level(Level(7)), Command::Write(write)] {
+            assert_eq!(of_command(&command), Level(8));
+        }
     }
 
     #[test]

@@ -14,8 +14,8 @@ use crate::reader::Reader;
 use crate::request::{Error, LocalRequest, Purpose, Request, Response};
 use crate::router::Router;
 use state::commands::{Action, Command, Outcome, Target, TaskAction};
-use state::model::Permission;
-use state::query::{Failures, Search, StepEnd};
+use state::model::{Caller, Permission};
+use state::query::{Failures, Search, StepEnd, WorkflowQuery};
 
 pub struct LocalReads {
     pub long_polls: Arc<LongPolls>,
@@ -73,6 +73,9 @@ impl LocalReads {
                 // Boxed, so that long polls do not hold the memory of this large future.
                 Box::pin(self.search(*search, purpose, min_revision, deadline)).await
             }
+            LocalRequest::Workflow { query, by } => {
+                Box::pin(self.workflow(query, by, deadline)).await
+            }
             LocalRequest::CheckLeases {
                 namespace,
                 mut leases,
@@ -93,6 +96,27 @@ impl LocalReads {
                 ))
             }
         }
+    }
+
+    async fn workflow(
+        &self,
+        query: WorkflowQuery,
+        by: Option<Caller>,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        let revision = self.router.leader_revision(deadline).await?;
+        self.long_polls.applied(revision, deadline).await?;
+        self.reader.gate.check_namespace(&query.namespace)?;
+        let page = self
+            .reader
+            .state
+            .read(|state| state.workflow_page(by.as_ref(), &query));
+        let mut page = Box::new(page.map_err(Error::Rejected)?);
+        if query.with_payload {
+            let attached = self.reader.attach_payloads(&mut page.steps.tasks).await;
+            attached.map_err(AttemptError::into_error)?;
+        }
+        Ok(Response::Workflow(page))
     }
 
     async fn search(

@@ -207,7 +207,7 @@ impl Reader {
 
     /// A task whose payload is gone has finished in the meantime and is read again, so that an unfinished task is never
     /// returned without its payload.
-    async fn attach_payloads(&self, tasks: &mut [TaskView]) -> Result<(), AttemptError> {
+    pub async fn attach_payloads(&self, tasks: &mut [TaskView]) -> Result<(), AttemptError> {
         let permit = self.reserve(tasks.iter(), Priority::Normal);
         let permit = permit.map_err(Error::from)?;
         let payloads = self.payloads(tasks.iter(), permit).await?;

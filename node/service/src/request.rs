@@ -10,7 +10,10 @@ use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView,
     Token,
 };
-use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Search, Selection, TaskPage};
+use state::query::{
+    QueueCursor, QueueFilter, Record, RecordChanges, Search, Selection, TaskPage, WorkflowPage,
+    WorkflowQuery,
+};
 use storage::types::MemberId;
 
 /// Where a request comes from. A request from a peer is never forwarded again.
@@ -139,6 +142,11 @@ pub enum LocalRequest {
         leases: Vec<(TaskId, Token)>,
         by: Option<Caller>,
     },
+    /// Reads local state once the leader's current revision is applied.
+    Workflow {
+        query: WorkflowQuery,
+        by: Option<Caller>,
+    },
 }
 
 /// What becomes of the tasks that a search finds.
@@ -194,6 +202,12 @@ impl Request {
                     by,
                 })
             }
+            Request::Local(LocalRequest::Workflow { query, .. }) => {
+                Request::Local(LocalRequest::Workflow {
+                    query,
+                    by: Some(by),
+                })
+            }
             request => Request::WithCaller {
                 by,
                 request: Box::new(request),
@@ -219,6 +233,7 @@ impl Request {
             | Request::RunSchedule { namespace, .. }
             | Request::Local(LocalRequest::CheckLeases { namespace, .. }) => Some(namespace),
             Request::Local(LocalRequest::Search { search, .. }) => Some(&search.namespace),
+            Request::Local(LocalRequest::Workflow { query, .. }) => Some(&query.namespace),
             Request::Claim { claim, .. } => Some(&claim.namespace),
             Request::List(list) => Some(&list.namespace),
             Request::ListRecords(list) => Some(&list.namespace),
@@ -302,6 +317,7 @@ pub enum Response {
     Failures(v1::ListFailuresResponse),
     EndedLeases(Vec<TaskId>),
     Payloads(Vec<PayloadCopy>),
+    Workflow(Box<WorkflowPage>),
     /// The queue afterwards, and how many of its tasks were deleted.
     QueueDeleted {
         outcome: Box<Outcome>,
@@ -324,6 +340,7 @@ impl Response {
             Response::Claimed(tasks) => tasks.iter().map(|one| of(&one.task)).collect(),
             Response::Task(task) => vec![of(task)],
             Response::Page(page) => page.tasks.iter().map(of).collect(),
+            Response::Workflow(page) => page.steps.tasks.iter().map(of).collect(),
             _ => Vec::new(),
         }
     }

@@ -65,8 +65,8 @@ impl Searcher {
         deadline: Instant,
     ) -> Result<v1::CountResponse, Error> {
         let mut count = v1::CountResponse::default();
-        let add = |_: &State, row: &TaskRow| {
-            if action.is_none_or(|action| action.changes(row)) {
+        let add = |state: &State, row: &TaskRow| {
+            if action.is_none_or(|action| action.changes(state, row)) {
                 count.tasks += 1;
                 count.unfinished += u64::from(row.finished_ms().is_none());
             }
@@ -96,7 +96,7 @@ impl Searcher {
         until: Instant,
     ) -> Result<(Vec<u64>, StepEnd), Error> {
         let mut found = Vec::new();
-        let add = |_: &State, row: &TaskRow| match action.changes(row) {
+        let add = |state: &State, row: &TaskRow| match action.changes(state, row) {
             true => collect(&mut found, BATCH_ITEMS_MAX, row),
             false => ControlFlow::Continue(()),
         };

@@ -1,13 +1,15 @@
 //! The documented names of API fields, as used in flags, `apply` files, resources and output.
 
 /// Fields whose documented name differs from their name in the API, which cannot change.
-const RENAMED: [(&str, &str); 17] = [
+const RENAMED: [(&str, &str); 19] = [
     ("abandoned_total", "lease_expirations_total"),
     ("abandonments", "lease_expirations"),
     ("attempts_max", "max_attempts"),
     ("bytes_max", "max_bytes"),
     ("crashes_max", "max_lease_expirations"),
     ("group_running_max", "max_group_concurrency"),
+    ("group_starts_max", "group_rate_limit"),
+    ("group_starts_per_ms", "group_rate_period"),
     ("has_rules", "has_settings"),
     ("keep_ms", "retention"),
     ("keep_tasks", "retention_count"),

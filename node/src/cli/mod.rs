@@ -31,6 +31,7 @@ pub mod schedule;
 pub mod task;
 pub mod test_restore;
 pub mod workers;
+mod workflow;
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -83,6 +84,9 @@ pub enum Command {
     /// Create, claim, settle, retry and inspect tasks.
     #[command(after_help = EXIT_CODES)]
     Task(ClientArgs<task::Action>),
+    /// Inspect, retry, cancel and delete workflows.
+    #[command(after_help = EXIT_CODES)]
+    Workflow(ClientArgs<workflow::Action>),
     /// Configure, pause, inspect and delete queues.
     #[command(after_help = EXIT_CODES)]
     Queue(ClientArgs<queue::Action>),
@@ -159,6 +163,7 @@ fn run(command: Command) -> ExitCode {
         Command::Member(args) => member::run(*args),
         Command::Dev(args) => dev::run(args),
         Command::Task(args) => member::block_on(args.run(task::execute)),
+        Command::Workflow(args) => member::block_on(args.run(workflow::execute)),
         Command::Queue(args) => member::block_on(args.run(queue::execute)),
         Command::Namespace(args) => member::block_on(args.run(namespace::execute)),
         Command::Workers(args) => member::block_on(workers::run(args)),

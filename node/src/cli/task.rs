@@ -7,6 +7,9 @@ mod show;
 mod version;
 mod wait_reason;
 
+pub use self::filter::state_parser;
+pub use self::show::state_name;
+
 use taskstore_api::v1;
 
 use self::args::List;

@@ -46,3 +46,4 @@ mod task_command;
 mod tasks;
 mod traces;
 mod upgrade;
+mod workflows;

@@ -141,6 +141,7 @@ async fn lists_counts_and_actions_agree() {
 
     assert_eq!(count(client, &new, v1::Action::Cancel).await, (600, 600));
     let retry = v1::ActRequest {
+        workflow: String::new(),
         namespace: "shop".into(),
         filter: Some(new),
         action: v1::Action::Run.into(),

@@ -2599,6 +2599,28 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "List"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the workflow that a task belongs to: the tasks that parent links connect. Its steps are paginated.
+        pub async fn get_workflow(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::GetWorkflowRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Workflow>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Tasks/GetWorkflow",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Tasks", "GetWorkflow"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
         pub async fn count(
             &mut self,
@@ -2856,6 +2878,13 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ListResponse>,
             tonic::Status,
         >;
+        /// Returns the workflow that a task belongs to: the tasks that parent links connect. Its steps are paginated.
+        async fn get_workflow(
+            &self,
+            request: tonic::Request<crate::v1::GetWorkflowRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Workflow>, tonic::Status> {
+            Err(tonic::Status::unimplemented("get_workflow is not implemented"))
+        }
         /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
         async fn count(
             &self,
@@ -3617,6 +3646,51 @@ pub mod tasks_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Tasks/GetWorkflow" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetWorkflowSvc<T: Tasks>(pub Arc<T>);
+                    impl<
+                        T: Tasks,
+                    > tonic::server::UnaryService<crate::v1::GetWorkflowRequest>
+                    for GetWorkflowSvc<T> {
+                        type Response = crate::v1::Workflow;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::GetWorkflowRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tasks>::get_workflow(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetWorkflowSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -52,6 +52,10 @@ pub enum Invariant {
     Vigilance,
     #[display("no process panics, exits or finds its disk damaged without a cause")]
     NoCrash,
+    #[display(
+        "a step runs only after its children have completed, and a group keeps to its rate limit"
+    )]
+    Workflows,
     #[display("the store makes progress once faults stop")]
     Liveness,
     #[display("a seed replays exactly")]

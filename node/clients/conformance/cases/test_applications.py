@@ -9,7 +9,7 @@ import time
 import pytest
 
 from harness.case import Case
-from harness.driver import LEASE_MS, LONG_MS, Driver, as_json
+from harness.driver import LEASE_MS, Driver, as_json
 from harness.faults import drop, reject, too_large
 from harness.proxy import ALWAYS, Proxy
 from harness.store import QUEUE, Store, parsed
@@ -118,12 +118,11 @@ def test_handlers_are_routed_by_kind(driver: Driver, store: Store) -> None:
     assert parsed(other["result"]) == other["lease_token"]
 
 
-def test_kind_without_a_handler_is_retried(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"retry_ms_first": LONG_MS})
-    store.create("a", kind="newer")
+def test_kind_without_a_handler_waits_without_using_attempts(driver: Driver, store: Store) -> None:
+    store.create("a", kind="newer", attempts_max=1)
     driver.work(scripts={"welcome": {}}, by_kind=True)
-    assert 'no handler for kind "newer"' in store.until_state("a", "RETRYABLE")["error"]
-    until(lambda: "no handler for kind" in driver.stderr, "the log of the failure")
+    assert store.until_state("a", "RETRYABLE")["attempts"] == 0
+    until(lambda: "no handler for kind" in driver.stderr, "the warning")
     assert not driver.events("started")
 
 

@@ -52,6 +52,17 @@ def use_tasks(driver: Driver, store: Store) -> None:
     assert driver.call("act", action="DELETE", state="AVAILABLE") == 2
 
 
+def use_workflows(driver: Driver, store: Store) -> None:
+    assert (
+        driver.call("create_workflow", tasks=[{"id": "w2"}, {"id": "w1"}], id="ship", name="notify")
+        == "notify"
+    )
+    assert driver.call("workflow", id="w1") == ["notify", "RUNNING", 4]
+    assert driver.call("act_on_workflow", id="ship", action="CANCEL") == 4
+    assert driver.call("act_on_workflow", id="w1", action="DELETE") == 4
+    assert store.stats()["pending"] == 0
+
+
 def use_queues(driver: Driver, store: Store) -> None:
     store.request("PUT", f"/queues/{QUEUE}", {"attempts_max": 7})
     driver.call("set_queue", running_max=5)
@@ -103,7 +114,7 @@ def use_namespaces(driver: Driver, store: Store) -> None:
 
 
 def test_calls_cover_the_openapi_document(driver: Driver, store: Store, proxy: Proxy) -> None:
-    for use in use_tasks, use_queues, use_schedules, use_records, use_namespaces:
+    for use in use_tasks, use_workflows, use_queues, use_schedules, use_records, use_namespaces:
         use(driver, store)
     paths = store.cluster.openapi["paths"].values()
     names = {operation["operationId"] for path in paths for operation in path.values()}

@@ -25,6 +25,7 @@ from taskstore import (
     Task,
     Unchanged,
     Worker,
+    step,
 )
 
 Command = dict[str, Any]
@@ -140,6 +141,19 @@ class Driver:
             case "queue":
                 found = await store.queue(queue)
                 return {"paused": found.paused, "running_max": found.rules["running_max"]}
+            case "create_workflow":
+                first = [step(queue, id=task["id"]) for task in command["tasks"]]
+                later = step(queue, id=task_id), step(queue, id=command["name"], always=True)
+                return await store.create_workflow(first, *later)
+            case "children":
+                return [[task.id, task.result] for task in await store.children(task_id)]
+            case "workflow":
+                workflow = await store.workflow(task_id)
+                return [workflow.id, workflow.state, len(workflow.steps)]
+            case "act_on_workflow":
+                return await store.act_on_workflow(command["action"], task_id)
+            case "set_group_rate":
+                await store.set_queue(queue, group_starts_max=1, group_starts_per=command["every_ms"] / 1_000)
             case "set_queue":
                 await store.set_queue(queue, running_max=command["running_max"])
             case "stats":

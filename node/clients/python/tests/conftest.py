@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
+import inspect
 import itertools
 import os
+import re
 import shutil
 import signal
 import socket
@@ -162,7 +165,23 @@ def own_member(tmp_path: Path) -> Iterator[Member]:
 def namespace(request: pytest.FixtureRequest) -> str:
     """A namespace private to the test."""
     name: str = request.node.name
-    return name.partition("[")[0].replace("_", "-")[:63].strip("-")
+    prefix = "uv-" if "uvloop" in name else ""
+    return (prefix + name.partition("[")[0].replace("_", "-"))[:63].strip("-")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run each test that starts an event loop on uvloop too, as FastAPI applications do."""
+    if re.search(r"asyncio\.run|running_worker", inspect.getsource(metafunc.function)):
+        metafunc.parametrize("event_loop_name", ["asyncio", "uvloop"], indirect=True)
+
+
+@pytest.fixture(autouse=True)
+def event_loop_name(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if getattr(request, "param", "") == "uvloop":
+        import uvloop  # noqa: PLC0415  Some test environments lack it.
+
+        for module in asyncio, asyncio.events:
+            monkeypatch.setattr(module, "new_event_loop", uvloop.new_event_loop)
 
 
 @pytest.fixture

@@ -100,8 +100,10 @@ def test_lists_and_bulk_actions_share_their_filters(store: Store) -> None:
     assert store.act("RUN", "mail", error="no route", after=3_600) == 2
 
 
-@pytest.mark.parametrize("empty", [{"kind": ""}, {"kind": None}, {"states": []}, {"labels": ""}, {"group": ""}])
-def test_an_empty_filter_deletes_nothing(store, empty):
+@pytest.mark.parametrize(
+    "empty", [{"kind": ""}, {"kind": None}, {"states": []}, {"labels": []}, {"group": ""}]
+)
+def test_an_empty_filter_deletes_nothing(store: Store, empty: dict[str, Any]) -> None:
     created = store.create("mail")
     with pytest.raises(ValueError, match="must not be empty"):
         store.act("DELETE", "mail", **empty)

@@ -65,6 +65,6 @@ def test_every_returned_type_is_exported() -> None:
         if cls.__module__ == module.__name__
     }
     exported = [getattr(taskstore, name) for name in taskstore.__all__]
-    returned = {name for cls in exported for name in returned_names(cls)} & classes
+    returned = {name for cls in filter(inspect.isclass, exported) for name in returned_names(cls)} & classes
     assert {"Created", "FailedAttempt", "Lock", "QueueStats"} <= returned
     assert returned - set(taskstore.__all__) == set()

@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
+from http.client import HTTPConnection
 from pathlib import Path
 
-from conftest import PACKAGE
+from conftest import PACKAGE, TIMEOUT, Member
 
 MANUAL = (PACKAGE.parents[2] / "docs/python.md").read_text()
 # Strict mypy reports an ignore that is not needed.
@@ -31,6 +33,31 @@ def test_examples_are_well_typed(tmp_path: Path) -> None:
         (tmp_path / name).write_text(text)
     mypy = [sys.executable, "-m", "mypy", f"--cache-dir={os.devnull}", str(tmp_path)]
     subprocess.run(mypy, cwd=PACKAGE, check=True)
+
+
+def write_examples(directory: Path) -> None:
+    for name, text in re.findall(r"```python file (\S+)\n(.*?)```", MANUAL, re.DOTALL):
+        (directory / name).write_text(text)
+
+
+def test_workflow_example_passes_its_test(tmp_path: Path) -> None:
+    write_examples(tmp_path)
+    subprocess.run([sys.executable, "test_shop.py"], cwd=tmp_path, check=True)
+
+
+def test_fastapi_example_runs_on_uvloop(tmp_path: Path, member: Member, namespace: str) -> None:
+    write_examples(tmp_path)
+    environment = {**os.environ, "TASKSTORE_ENDPOINTS": member.endpoint, "TASKSTORE_NAMESPACE": namespace}
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        uvicorn = [sys.executable, "-m", "uvicorn", "api:app", "--loop=uvloop", f"--fd={listener.fileno()}"]
+        with subprocess.Popen(uvicorn, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]) as server:
+            connection = HTTPConnection(*listener.getsockname(), timeout=TIMEOUT)
+            try:
+                connection.request("POST", "/exports/orders")
+                assert connection.getresponse().read() == b'"exported orders"'
+            finally:
+                connection.close()
+                server.terminate()
 
 
 def test_package_installs_from_git(tmp_path: Path) -> None:

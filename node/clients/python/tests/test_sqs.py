@@ -51,6 +51,7 @@ MOTO_LEFT_OUT = {
     "test_create_queues_in_multiple_region": "A store is one region",
     "test_message_with_invalid_attributes": "It rejects a non-ASCII attribute name, which SQS accepts",
     "test_get_queue_with_prefix": "It expects port 5000",
+    "test_send_messages_to_fifo_without_message_group_id": "SQS raises `InvalidParameterValue` for a batch",
     "test_create_queue_kms": "The store encrypts no messages",
     "policy and not redrive": "Rules of the store say who may do what, and no policy of a queue",
     "test_get_queue_attributes_template_response_validation": "The same",
@@ -421,6 +422,7 @@ def test_redrive_without_a_source_needs_a_destination(sqs: Any) -> None:
 
 def test_redrive_waits_for_a_queue_that_grants_no_claims(sqs: Any, store: Store) -> None:
     dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
+    create_source(sqs, "source", "dead")
     sqs.send_message(QueueUrl="dead", MessageBody="b")
     store.pause("dead")
     sqs.start_message_move_task(SourceArn=dead, DestinationArn=target)
@@ -437,6 +439,7 @@ def test_redrive_waits_for_a_queue_that_grants_no_claims(sqs: Any, store: Store)
 
 def test_redrive_is_rate_limited_and_can_be_cancelled(sqs: Any, store: Store) -> None:
     dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
+    create_source(sqs, "source", "dead")
     for _ in range(30):
         sqs.send_message_batch(
             QueueUrl="dead", Entries=[{"Id": str(number), "MessageBody": "b"} for number in range(10)]

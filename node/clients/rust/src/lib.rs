@@ -32,6 +32,7 @@ mod typed_queue;
 #[rustfmt::skip]
 pub mod v1;
 mod worker;
+mod workflow;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -47,6 +48,7 @@ pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
 pub use taskstore_wire::{INCARNATION_HEADER, STORE_HEADER, admin, frames, quiet, tls};
 pub use typed_queue::TypedQueue;
 pub use worker::{Context, Failure, Health, Outcome, Router, Worker};
+pub use workflow::Steps;
 
 /// Locks a mutex, ignoring poisoning. Every critical section in this crate leaves its value valid at each step.
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,17 +1,14 @@
 //! Helpers for testing handlers and producers without a store.
 
-use std::sync::{Arc, Mutex};
+mod recorder;
+
 use std::time::Duration;
 
-use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tonic::Status;
 
-use crate::typed_queue::decode;
-use crate::{
-    CallError, Context, Failure, Method, Outcome, Router, TaskStoreClient, TypedQueue, locked, v1,
-};
+pub use self::recorder::Recorder;
+use crate::{Context, Failure, Outcome, Router, TypedQueue, v1};
 
 /// How a handler ended.
 #[derive(Debug)]
@@ -24,17 +21,24 @@ pub struct Handled {
 
 /// Returns a task in its first attempt, for [`run`]. Panics if the payload is invalid.
 pub fn task<P: Serialize + DeserializeOwned>(queue: &TypedQueue<P>, payload: &P) -> v1::Task {
-    let new = queue.task(payload).expect("invalid payload");
+    let mut new = queue.task(payload).expect("invalid payload");
+    new.id = host::time_ordered_uuid().to_string();
+    running(&queue.namespace, &queue.name, new)
+}
+
+fn running(namespace: &str, queue: &str, new: v1::NewTask) -> v1::Task {
     v1::Task {
-        namespace: queue.namespace.clone(),
-        queue: queue.name.clone(),
-        id: host::time_ordered_uuid().to_string(),
+        namespace: namespace.into(),
+        queue: queue.into(),
+        id: new.id,
         kind: new.kind,
         payload: new.payload,
         content_type: new.content_type,
         priority: new.priority,
         attempts_max: new.attempts_max,
         group: new.group,
+        parent: new.parent,
+        needs_success: new.needs_success,
         labels: new.labels,
         run_ms_max: new.run_ms_max,
         state: v1::TaskState::Running.into(),
@@ -53,73 +57,10 @@ pub async fn run(router: &Router, task: v1::Task) -> Handled {
     }
 }
 
-/// Records the tasks that a producer creates. It neither checks the store's limits nor deduplicates.
-#[derive(Debug, Clone, Default)]
-pub struct Recorder(Arc<Mutex<Vec<v1::CreateRequest>>>);
-
-impl Recorder {
-    /// Returns a client that records `create` and `create_batch`. Its other calls fail.
-    pub fn client(&self) -> TaskStoreClient {
-        TaskStoreClient::new(Vec::new(), Some(self.clone()))
+/// Runs all recorded tasks, and those that they create, in the order of their workflows. Each gets one attempt, without
+/// its delay, and is dead-lettered unless it completes. Read the outcomes through [`Recorder::client`].
+pub async fn run_all(router: &Router, recorder: &Recorder) {
+    while let Some((slot, task)) = recorder.next() {
+        recorder.settle(slot, run(router, task).await.outcome);
     }
-
-    /// Returns the tasks of a queue in creation order. If the queue has a kind, returns only those of that kind.
-    pub fn tasks<P>(&self, queue: &TypedQueue<P>) -> Vec<v1::NewTask> {
-        let kind = &queue.defaults.kind;
-        locked(&self.0)
-            .iter()
-            .filter(|it| it.namespace == queue.namespace && it.queue == queue.name)
-            .filter_map(|it| it.task.clone())
-            .filter(|task| kind.is_empty() || task.kind == *kind)
-            .collect()
-    }
-
-    /// Returns the payloads of [`tasks`](Self::tasks). Panics if one is not a `P`.
-    pub fn payloads<P: DeserializeOwned>(&self, queue: &TypedQueue<P>) -> Vec<P> {
-        let payload = |task: &v1::NewTask| decode(&task.payload).expect("invalid payload");
-        self.tasks(queue).iter().map(payload).collect()
-    }
-
-    pub(crate) fn call<Q: Method>(&self, request: &Q) -> Result<Q::Answer, CallError> {
-        let response = self.respond(Q::PATH, &request.encode_to_vec())?;
-        Ok(message(&response))
-    }
-
-    fn respond(&self, path: &str, request: &[u8]) -> Result<Vec<u8>, Status> {
-        match path {
-            v1::CreateRequest::PATH => Ok(self.record(message(request)).encode_to_vec()),
-            v1::CreateBatchRequest::PATH => {
-                let batch: v1::CreateBatchRequest = message(request);
-                let record = |task| {
-                    let created = self.record(v1::CreateRequest {
-                        namespace: batch.namespace.clone(),
-                        queue: batch.queue.clone(),
-                        task: Some(task),
-                    });
-                    let result = Some(v1::create_result::Result::Created(created));
-                    v1::CreateResult { result }
-                };
-                let results = batch.tasks.into_iter().map(record).collect();
-                Ok(v1::CreateBatchResponse { results }.encode_to_vec())
-            }
-            _ => Err(Status::unimplemented(format!(
-                "a Recorder only creates tasks; {path} needs a store"
-            ))),
-        }
-    }
-
-    fn record(&self, request: v1::CreateRequest) -> v1::CreateResponse {
-        let id = request.task.as_ref().map(|task| task.id.clone());
-        let mut requests = locked(&self.0);
-        requests.push(request);
-        v1::CreateResponse {
-            id: id.unwrap_or_default(),
-            revision: requests.len() as u64,
-            existed: false,
-        }
-    }
-}
-
-fn message<M: Message + Default>(encoded: &[u8]) -> M {
-    M::decode(encoded).expect("the method's path determines its types")
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::Code;
 
-use crate::{CallError, TaskStoreClient, v1};
+use crate::{CallError, Steps, TaskStoreClient, v1};
 
 /// One kind of task in a queue, whose payloads are `P` as JSON. Producers and workers share it.
 #[derive(Debug, Clone)]
@@ -50,6 +50,11 @@ impl<P: Serialize + DeserializeOwned> TypedQueue<P> {
             payload: json.into(),
             ..self.defaults.clone()
         })
+    }
+
+    /// Builds a step of a workflow.
+    pub fn step(&self, payload: &P) -> Result<Steps, CallError> {
+        Ok(Steps::new(&self.name, self.task(payload)?))
     }
 
     /// Creates a task with the default options.

@@ -83,6 +83,15 @@ impl crate::method::Paged for ListRequest {
     fn page_token(&mut self) -> &mut String { &mut self.page_token }
     fn next(page: &ListResponse) -> &str { &page.next_page_token }
 }
+impl crate::method::Method for GetWorkflowRequest {
+    type Answer = Workflow;
+    const PATH: &str = "/taskstore.v1.Tasks/GetWorkflow";
+    const CHANGES: bool = false;
+}
+impl crate::method::Paged for GetWorkflowRequest {
+    fn page_token(&mut self) -> &mut String { &mut self.page_token }
+    fn next(page: &Workflow) -> &str { &page.next_page_token }
+}
 impl crate::method::Method for CountRequest {
     type Answer = CountResponse;
     const PATH: &str = "/taskstore.v1.Tasks/Count";
@@ -253,6 +262,10 @@ impl crate::TaskStoreClient {
     }
     /// Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, crate::CallError> {
+        self.call(request).await
+    }
+    /// Returns the workflow that a task belongs to: the tasks that parent links connect. Its steps are paginated.
+    pub async fn get_workflow(&self, request: GetWorkflowRequest) -> Result<Workflow, crate::CallError> {
         self.call(request).await
     }
     /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.

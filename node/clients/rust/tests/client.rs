@@ -171,6 +171,9 @@ impl Tasks for MockMember {
     async fn count(&self, _: Request<v1::CountRequest>) -> GrpcResult<v1::CountResponse> {
         unimplemented()
     }
+    async fn get_workflow(&self, _: Request<v1::GetWorkflowRequest>) -> GrpcResult<v1::Workflow> {
+        unimplemented()
+    }
     async fn list_failures(
         &self,
         _: Request<v1::ListFailuresRequest>,

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { BatchError, Failure, Release, Store, StoreError, Worker, queue } from "../src/index.js";
+import { BatchError, Failure, Release, Store, StoreError, Worker, chain, step, queue } from "../src/index.js";
 import type { Created, HandlerContext, Task, TaskState } from "../src/index.js";
 
 type Data = { json: string } | { bytes: string };
@@ -162,6 +162,17 @@ const calls: Record<string, (command: Command) => unknown> = {
     const { paused, rules } = await store.queue(queue);
     return { paused, running_max: rules.runningMax };
   },
+  create_workflow: ({ queue, tasks, id, name }) => {
+    const first = tasks.map((task) => step(queue, null, { id: task.id }));
+    return store.createWorkflow(chain(first, step(queue, null, { id }), step(queue, null, { id: name, always: true })));
+  },
+  children: async ({ id }) => (await store.children(id)).map((task) => [task.id, task.result]),
+  workflow: async ({ id }) => {
+    const workflow = await store.workflow(id);
+    return [workflow.id, workflow.state, workflow.steps.length];
+  },
+  act_on_workflow: ({ action, id }) => store.actOnWorkflow(action, id),
+  set_group_rate: ({ queue, every_ms }) => store.setQueue(queue, { groupStartsMax: 1, groupStartsPerMs: every_ms }),
   set_queue: ({ queue, running_max }) => store.setQueue(queue, { runningMax: running_max }),
   stats: ({ queue }) => store.stats(queue),
   queues: () => collect(store.queues(), "queue"),

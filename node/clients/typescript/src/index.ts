@@ -7,6 +7,7 @@ export type { Schedule, ScheduleOptions } from "./client/schedules.js";
 export { Store, type LockOptions } from "./client/store.js";
 export type { ClaimOptions, ListOptions } from "./client/tasks.js";
 export type { Condition, Effect, KeyValue, Lease, Written } from "./client/transaction.js";
+export type { Workflow } from "./client/workflows.js";
 export type { ErrorInfo } from "./error-info.js";
 export { BatchError, ConflictError, StoreError, TaskFailedError } from "./errors.js";
 export type { LogFields, Logger, StructuredLogger } from "./logger.js";
@@ -30,6 +31,7 @@ export {
   type Schema,
 } from "./queue.js";
 export type { Created, NewTask, Task, TaskOptions } from "./task.js";
-export { TestStore, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
+export { TestStore, runAll, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
 export type { ContextMiddleware, Handler, HandlerContext, Middleware } from "./worker/handler.js";
 export { Worker, type WorkerOptions } from "./worker/worker.js";
+export { chain, step, type Steps } from "./workflow.js";

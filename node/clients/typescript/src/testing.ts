@@ -5,9 +5,9 @@ import type { OutboxOptions, SqlTransaction } from "./client/outbox.js";
 import { Store } from "./client/store.js";
 import type { Settle } from "./outcome.js";
 import { decode, withJson } from "./protocol/codec.js";
-import { checkNewTask } from "./protocol/limits.js";
 import { COMPLETE_RESULT_BYTES_MAX, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
 import { defaultsOf, nameOf, type Destination, type Input, type Queue } from "./queue.js";
+import { needsStore, Recording, type Request } from "./recording.js";
 import {
   decodeTask,
   encodeTask,
@@ -24,26 +24,30 @@ import { Worker } from "./worker/worker.js";
 export type RecordedTask<Payload = unknown> = Pick<Task<Payload>, "id" | "queue" | "payload"> &
   Omit<TaskOptions, "delayMs">;
 
-/** Validates and records the tasks of `create`, `createMany` and `createInOutbox`. Every other call throws. */
+/**
+ * Validates and records new tasks. It also reads tasks and workflows, and runs transactions that create or complete
+ * tasks. Every other call throws.
+ */
 export class TestStore extends Store {
-  readonly #tasks: RecordedTask[] = [];
+  /** @internal */
+  readonly recording = new Recording();
 
   constructor({ onCreate }: Pick<StoreOptions, "onCreate"> = {}) {
     super({ onCreate });
-    Object.defineProperty(this, "transport", {
-      enumerable: false,
-      get() {
-        throw new Error("a TestStore only records new tasks; this call needs a real store, such as `taskstore dev`");
-      },
-    });
+    const send = (request: Request) => new Promise((resolve) => resolve(this.recording.respond(request)));
+    const transport = Object.defineProperty({ send }, "settings", { get: needsStore });
+    Object.defineProperty(this, "transport", { enumerable: false, value: transport });
   }
 
   /** Returns the tasks so far, in order: all, or those with a queue's name and kind. Nothing is deduplicated. */
   created<P, I = P>(queue?: Destination<P, I>): RecordedTask<I>[] {
     const kind = queue && defaultsOf(queue).kind;
-    const tasks = this.#tasks.filter(
-      (task) => (!queue || task.queue === nameOf(queue)) && (!kind || task.kind === kind),
-    );
+    const tasks = this.recording.tasks
+      .filter((task) => (!queue || task.queue === nameOf(queue)) && (!kind || task.kind === kind))
+      .map((json) => {
+        const task = decodeNewTask(json);
+        return { ...task, queue: json.queue, payload: decode(task.payload, task.contentType) };
+      });
     return tasks as RecordedTask<I>[];
   }
 
@@ -82,10 +86,8 @@ export class TestStore extends Store {
   }
 
   #record(queue: string, json: NewTaskJson): Created {
-    checkNewTask(queue, json);
-    const task = decodeNewTask(json);
-    const count = this.#tasks.push({ ...task, queue, payload: decode(task.payload, task.contentType) });
-    return withJson({ id: task.id, revision: BigInt(count), existed: false });
+    const count = this.recording.create(queue, json);
+    return withJson({ id: json.id ?? "", revision: BigInt(count), existed: false });
   }
 }
 
@@ -122,6 +124,18 @@ export async function runHandler<P, R, I = P>(
   const settle = await attempt.run(worker.router.dispatch, task);
   signal?.removeEventListener("abort", abort);
   return { ...(decodeOutcome(settle, task.contentType) as HandlerOutcome<R>), ...reported };
+}
+
+/**
+ * Runs all recorded tasks, and those that they create, in the order of their workflows. Each gets one attempt, without
+ * its delay, and is dead-lettered unless it completes. Read the outcomes with `get`, `result` or `workflow`.
+ */
+export async function runAll(worker: Worker, store: TestStore): Promise<void> {
+  const { recording } = store;
+  for (const json of recording.runnable()) {
+    const task = decodeTask({ ...json, state: "RUNNING", attempts: 1 });
+    recording.settle(json, await new Attempt(() => undefined).run(worker.router.dispatch, task));
+  }
 }
 
 function decodeOutcome({ action, fields }: Settle, contentType: string): HandlerOutcome {

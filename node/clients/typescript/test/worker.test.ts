@@ -184,7 +184,6 @@ test("every failure is logged once, with its causes", async (t) => {
     failure: /outer.*Error: inner/s,
     aggregate: /AggregateError.*Error: inner/s,
     large: /TOO_LARGE/,
-    unknown: /no handler for kind .{1,2}unknown/,
     slow: /timeout|timed out/,
   });
   start(t, worker);

@@ -47,10 +47,12 @@ const ADDED: [(&str, &str, &str); 2] = [
     ("Schedule", "RawPayload []byte", "Payload of the task that each tick creates."),
 ];
 /// Public fields that take the standard term instead of their name in the API.
-const RENAMED: [(&str, &str); 15] = [
+const RENAMED: [(&str, &str); 17] = [
     ("attempts_max", "MaxAttempts"),
     ("crashes_max", "MaxCrashes"),
     ("group_running_max", "GroupConcurrency"),
+    ("group_starts_max", "GroupRateLimit"),
+    ("group_starts_per_ms", "GroupRatePeriod"),
     ("has_rules", "HasSettings"),
     ("keep_ms", "Retention"),
     ("keep_tasks", "RetentionCount"),

@@ -14,7 +14,13 @@ const WIDTH: usize = 100;
 /// `NewTask` fields that the client sets itself.
 const SET_BY_CLIENT: [&str; 3] = ["payload", "traceparent", "tracestate"];
 /// `NewTask` fields that a schedule cannot set.
-const NOT_IN_SCHEDULES: [&str; 4] = ["id", "not_before_ms", "parent", "start_by_ms"];
+const NOT_IN_SCHEDULES: [&str; 5] = [
+    "id",
+    "needs_success",
+    "not_before_ms",
+    "parent",
+    "start_by_ms",
+];
 
 const IMPORTS: &str = "
 from __future__ import annotations

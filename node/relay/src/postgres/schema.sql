@@ -74,7 +74,7 @@ BEGIN
       ELSIF amount < 0 OR amount <> trunc(amount) THEN
         problem := 'must be a non-negative integer';
       END IF;
-    WHEN field IN ('replace', 'unique_running', 'uniqueRunning') THEN
+    WHEN field IN ('replace', 'unique_running', 'uniqueRunning', 'needs_success', 'needsSuccess') THEN
       IF content NOT IN ('true', 'false') THEN
         problem := 'must be true or false';
       END IF;

@@ -13,6 +13,7 @@ mod schedules;
 mod search;
 mod tasks;
 mod unknown_fields;
+mod workflows;
 
 use self::unknown_fields::RawTask;
 use crate::error::ApiResult;

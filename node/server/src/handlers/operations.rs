@@ -24,7 +24,7 @@ use super::records::{self, single};
 use super::responses;
 use super::schedules;
 use super::unknown_fields;
-use super::{RequestContext, search, tasks};
+use super::{RequestContext, search, tasks, workflows};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Kind};
 use service::pool::Priority;
@@ -118,6 +118,9 @@ operations! {
     ListRequest -> ListResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
         => |request, _| search::list(request)?;
+    GetWorkflowRequest -> Workflow, Read,
+        GET "/v1/namespaces/{namespace}/workflows/{id}"
+        => |request, _| workflows::get(request)?;
     QueueStatsRequest -> QueueStatsResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/stats"
         => |request, _| (tasks::queue_stats(request)?, responses::queue_stats);
@@ -368,7 +371,7 @@ mod tests {
             let names = all().filter(|row| holds(row)).map(|row| row.name.as_str());
             names.collect::<Vec<_>>()
         };
-        assert!(of(|it| it.is_read).starts_with(&["get", "list", "queue_stats"]));
+        assert!(of(|it| it.is_read).starts_with(&["get", "list", "get_workflow"]));
         let brief = of(|it| it.has_small_response);
         assert!(brief.starts_with(&["create", "extend", "complete", "fail", "release"]));
         assert!(!brief.contains(&"claim") && !brief.contains(&"settle_batch"));

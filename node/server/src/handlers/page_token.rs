@@ -8,7 +8,7 @@ use crate::error::{ApiResult, Problem, Reason};
 use limits::KEY_BYTES_MAX;
 use service::request::ListRecords;
 use state::model::{Key, Name};
-use state::query::{QueueCursor, QueueFilter, Search};
+use state::query::{QueueCursor, QueueFilter, Search, WorkflowQuery};
 
 const VERSION: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
@@ -22,6 +22,21 @@ pub fn decode_tasks(token: &str, search: &Search) -> ApiResult<u64> {
     let position = decode(token, tasks_scope(search)).and_then(|position| position.try_into().ok());
     let position = position.ok_or_else(|| invalid("queue, states and order"))?;
     Ok(u64::from_be_bytes(position))
+}
+
+pub fn encode_steps(after_seq: u64, query: &WorkflowQuery) -> String {
+    encode(&after_seq.to_be_bytes(), steps_scope(query))
+}
+
+pub fn decode_steps(token: &str, query: &WorkflowQuery) -> ApiResult<u64> {
+    let position = decode(token, steps_scope(query)).and_then(|position| position.try_into().ok());
+    Ok(u64::from_be_bytes(
+        position.ok_or_else(|| invalid("workflow"))?,
+    ))
+}
+
+fn steps_scope(query: &WorkflowQuery) -> Vec<u8> {
+    format!("{}\0{}\0{}", query.namespace, query.id, query.only_children).into_bytes()
 }
 
 pub fn encode_records(key: &Key, list: &ListRecords) -> String {

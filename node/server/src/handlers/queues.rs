@@ -57,6 +57,10 @@ fn check(rules: &v1::QueueRules) -> ApiResult<()> {
         let constraint = "is required with starts_per_ms";
         return Err(REQUEST.invalid("starts_max", constraint).into());
     }
+    if rules.group_starts_per_ms != 0 && rules.group_starts_max == 0 {
+        let constraint = "is required with group_starts_per_ms";
+        return Err(REQUEST.invalid("group_starts_max", constraint).into());
+    }
     let first_ms = rules.retry_ms_first;
     if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
         let constraint = format!("must not exceed retry_ms_max ({})", rules.retry_ms_max);

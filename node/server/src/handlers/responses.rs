@@ -10,7 +10,7 @@ use crate::error::{ApiResult, Problem};
 use service::request::{MemberView, Response};
 use state::commands::{Created, Outcome, Settled};
 use state::model::Rejection;
-use state::query::{QueueFilter, Search};
+use state::query::{QueueFilter, Search, WorkflowQuery};
 
 /// Matches the expected variants of a response. Any other is an internal error.
 macro_rules! expect_response {
@@ -184,6 +184,28 @@ pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
 
 pub fn get(response: Response) -> ApiResult<v1::Task> {
     expect_response!(response, Response::Task(view) => view.task)
+}
+
+pub fn workflow(response: Response, query: &WorkflowQuery) -> ApiResult<v1::Workflow> {
+    let page = expect_response!(response, Response::Workflow(page) => page)?;
+    let counts = state::model::TaskState::ALL
+        .into_iter()
+        .zip(page.counts)
+        .filter(|(_, steps)| *steps > 0);
+    let count = |(state, steps)| v1::StepCount {
+        state: v1::TaskState::from(state).into(),
+        steps,
+    };
+    Ok(v1::Workflow {
+        id: page.last_step.to_text(),
+        state: v1::TaskState::from(page.state).into(),
+        counts: counts.map(count).collect(),
+        next_page_token: match page.steps.next_after_seq {
+            0 => String::new(),
+            after_seq => page_token::encode_steps(after_seq, query),
+        },
+        steps: page.steps.tasks.into_iter().map(|view| view.task).collect(),
+    })
 }
 
 pub fn list(response: Response, search: &Search) -> ApiResult<v1::ListResponse> {

@@ -116,6 +116,7 @@ fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> 
         ("not_before_ms", task.not_before_ms == 0),
         ("start_by_ms", task.start_by_ms == 0),
         ("parent", task.parent.is_empty()),
+        ("needs_success", !task.needs_success),
     ] {
         if !is_empty {
             let constraint = "must not be set in a schedule, because it cannot apply to every run";

@@ -85,6 +85,13 @@ pub fn act_on_one(namespace: &str, id: &str, action: Action) -> ApiResult<Reques
 pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
     let action = action(request.action)?;
     let target = match request.filter {
+        None if request.ids.is_empty() && !request.workflow.is_empty() => {
+            Target::Workflow(REQUEST.task_id("workflow", &request.workflow)?)
+        }
+        _ if !request.workflow.is_empty() => {
+            let constraint = "cannot be combined with ids or filter";
+            return Err(REQUEST.invalid("workflow", constraint).into());
+        }
         Some(_) if !request.ids.is_empty() => {
             let constraint = "cannot be combined with filter";
             return Err(REQUEST.invalid("ids", constraint).into());
@@ -207,7 +214,7 @@ fn parse(
     })
 }
 
-fn states(numbers: &[i32]) -> ApiResult<Vec<TaskState>> {
+pub fn states(numbers: &[i32]) -> ApiResult<Vec<TaskState>> {
     if numbers.len() > TaskState::ALL.len() {
         return Err(REQUEST
             .invalid("states", "must not contain duplicates")

@@ -86,3 +86,9 @@ export interface Route {
   /** Aborted when the user leaves the view. */
   signal: AbortSignal;
 }
+
+export interface Workflow {
+  counts: { state: State; steps: number }[];
+  steps: Task[];
+  next_page_token: string;
+}

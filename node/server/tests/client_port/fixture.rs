@@ -356,6 +356,18 @@ pub fn success(request: &Request) -> Response {
             });
             Response::Outcomes(each.collect())
         }
+        Request::Local(LocalRequest::Workflow { query, .. }) => {
+            Response::Workflow(Box::new(state::query::WorkflowPage {
+                last_step: query.id.clone(),
+                state: state::model::TaskState::Running,
+                counts: [1; 8],
+                steps: state::query::TaskPage {
+                    tasks: vec![task_view("a")],
+                    next_after_seq: 1,
+                    revision: 1,
+                },
+            }))
+        }
         Request::Local(LocalRequest::Search { purpose, .. }) => match purpose {
             Purpose::Count(_) => Response::Count(Default::default()),
             Purpose::GroupFailures => Response::Failures(v1::ListFailuresResponse {

@@ -95,7 +95,9 @@ fn needs(operation: &str, path: &str) -> Needs {
         "run" | "cancel" | "delete" | "act" | "delete_schedule" => {
             &[("Manage", Resource::SomeQueue)]
         }
-        "get" | "get_schedule" | "list_schedules" => &[("Read", Resource::SomeQueue)],
+        "get" | "get_workflow" | "get_schedule" | "list_schedules" => {
+            &[("Read", Resource::SomeQueue)]
+        }
         "list" | "count" | "list_failures" | "queue_stats" | "get_queue" => {
             &[("Read", Resource::Queue)]
         }
@@ -295,9 +297,11 @@ impl Protocols {
 fn names_caller(request: &Request) -> bool {
     match request {
         Request::Local(LocalRequest::Read { read, .. }) => names_caller(read),
-        Request::Local(LocalRequest::Changes { by, .. } | LocalRequest::CheckLeases { by, .. }) => {
-            by.is_some()
-        }
+        Request::Local(
+            LocalRequest::Changes { by, .. }
+            | LocalRequest::CheckLeases { by, .. }
+            | LocalRequest::Workflow { by, .. },
+        ) => by.is_some(),
         request => request.content().1.is_some(),
     }
 }

@@ -156,7 +156,8 @@ impl RequestClass {
                     }
                     | LocalRequest::Search {
                         min_revision: None, ..
-                    },
+                    }
+                    | LocalRequest::Workflow { .. },
                 ),
                 _,
             ) => RequestClass::Routed,

@@ -121,7 +121,7 @@ impl Leader {
             match &mut act.target {
                 Target::Filter(filter) => filter.after_seq = next_after_seq,
                 Target::Found(filter, _) => filter.after_seq = next_after_seq,
-                Target::Ids(_) => {}
+                Target::Ids(_) | Target::Workflow(_) => {}
             }
         }
         Ok(Outcome::ActedOnAll {

@@ -9,7 +9,7 @@ use crate::request::{MemberView, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{ByResource, Encoded, Name, TaskId, TaskView};
-use state::query::{QueueCursor, RecordChanges, TaskPage};
+use state::query::{QueueCursor, RecordChanges, TaskPage, WorkflowPage};
 
 pub type Task = (LegacyTask, Bytes);
 /// A queue's namespace, name, counters and number of cancelled tasks.
@@ -61,6 +61,7 @@ pub enum PeerResponse {
         tasks: u64,
     },
     Payloads(Vec<PayloadCopy>),
+    Workflow(Box<WorkflowPage>),
 }
 
 /// The format from feature level 5 on.
@@ -86,6 +87,7 @@ impl From<Response> for PeerResponse {
             Response::Count(count) => Self::Count(Encoded(count)),
             Response::Failures(failures) => Self::Failures(Encoded(failures)),
             Response::Payloads(copies) => Self::Payloads(copies),
+            Response::Workflow(page) => Self::Workflow(page),
             Response::EndedLeases(ids) => Self::EndedLeases(ids),
             Response::QueueDeleted { outcome, tasks } => Self::QueueDeleted { outcome, tasks },
         }

@@ -20,6 +20,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "labels", camel_name: "labels", number: 14, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("maxItems", 8), ("maxLength", 128)], about: "Labels for listing tasks and for bulk actions, such as \"customer=7\". At most 8 items. Each at most 128 bytes, no control characters." },
         Field { name: "run_ms_max", camel_name: "runMsMax", number: 15, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout." },
         Field { name: "start_by_ms", camel_name: "startByMs", number: 16, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0 means never." },
+        Field { name: "needs_success", camel_name: "needsSuccess", number: 17, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried." },
         Field { name: "traceparent", camel_name: "traceparent", number: 100, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Trace context: the W3C traceparent header." },
         Field { name: "tracestate", camel_name: "tracestate", number: 101, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Trace context: the W3C tracestate header." },
     ] },
@@ -48,7 +49,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "parent", camel_name: "parent", number: 22, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task that depends on this one." },
         Field { name: "children", camel_name: "children", number: 23, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Dependencies: the number of unfinished tasks that name this one as their parent." },
         Field { name: "children_failed", camel_name: "childrenFailed", number: 24, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of children that were dead-lettered, cancelled or deleted." },
-        Field { name: "waits_for", camel_name: "waitsFor", number: 25, within: None, kind: Kind::Name(Names { of_enum: "WAIT_", values: &[("UNSPECIFIED", 0), ("WORKER", 1), ("TIME", 2), ("RETRY", 3), ("CHILDREN", 4), ("PAUSE", 5), ("QUEUE_LIMIT", 6), ("GROUP_LIMIT", 7), ("RATE", 8), ("TURN", 9), ("CAPACITY", 10)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Why an unfinished task is not running, such as PAUSE or RATE." },
+        Field { name: "waits_for", camel_name: "waitsFor", number: 25, within: None, kind: Kind::Name(Names { of_enum: "WAIT_", values: &[("UNSPECIFIED", 0), ("WORKER", 1), ("TIME", 2), ("RETRY", 3), ("CHILDREN", 4), ("PAUSE", 5), ("QUEUE_LIMIT", 6), ("GROUP_LIMIT", 7), ("RATE", 8), ("TURN", 9), ("CAPACITY", 10), ("GROUP_RATE", 11)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Why an unfinished task is not running, such as PAUSE or RATE." },
         Field { name: "waits_until_ms", camel_name: "waitsUntilMs", number: 26, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds before which the task cannot run, if known." },
         Field { name: "errors", camel_name: "errors", number: 27, within: None, kind: Kind::Message(2), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store has very many failed tasks, the oldest lose this history." },
         Field { name: "worker", camel_name: "worker", number: 28, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the worker that holds the lease. Empty unless the task is running." },
@@ -56,6 +57,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "labels", camel_name: "labels", number: 30, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "run_ms_max", camel_name: "runMsMax", number: 31, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Timeout of each attempt; 0 means no timeout." },
         Field { name: "start_by_ms", camel_name: "startByMs", number: 32, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0 means never." },
+        Field { name: "needs_success", camel_name: "needsSuccess", number: 33, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the task runs only if all its children complete." },
         Field { name: "traceparent", camel_name: "traceparent", number: 100, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "tracestate", camel_name: "tracestate", number: 101, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
@@ -231,15 +233,16 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "example_id", camel_name: "exampleId", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task that failed last." },
         Field { name: "example_error", camel_name: "exampleError", number: 8, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "That task's whole error." },
     ] },
-    Message { name: "ActRequest", is_choice: false, about: "Set either ids or filter.", fields: &[
+    Message { name: "ActRequest", is_choice: false, about: "Set one of ids, filter and workflow.", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "ids", camel_name: "ids", number: 2, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("maxItems", 1000)], about: "At most 1,000 items." },
         Field { name: "filter", camel_name: "filter", number: 3, within: None, kind: Kind::Message(29), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "action", camel_name: "action", number: 4, within: None, kind: Kind::Name(Names { of_enum: "ACTION_", values: &[("UNSPECIFIED", 0), ("RUN", 1), ("CANCEL", 2), ("DELETE", 3)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "workflow", camel_name: "workflow", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of any step of a workflow. The action applies to all its steps atomically. RUN retries those that are dead-lettered or cancelled." },
     ] },
     Message { name: "ActResponse", is_choice: false, about: "", fields: &[
         Field { name: "results", camel_name: "results", number: 1, within: None, kind: Kind::Message(37), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "One result per id, in request order." },
-        Field { name: "tasks", camel_name: "tasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks changed through the filter." },
+        Field { name: "tasks", camel_name: "tasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks changed through the filter or the workflow." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "True if the call ran out of time before it reached every matching task. Repeat it to continue." },
     ] },
     Message { name: "ActResult", is_choice: true, about: "", fields: &[
@@ -275,6 +278,26 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page. Earlier pages can be short, but a page is empty only if no more tasks match." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
+    Message { name: "GetWorkflowRequest", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of any step. Percent-encoded in an HTTP path." },
+        Field { name: "children", camel_name: "children", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "List only the children of this step: the steps that it directly waits for. The state is then that of the step, and counts are omitted." },
+        Field { name: "states", camel_name: "states", number: 4, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "List only steps in these states." },
+        Field { name: "view", camel_name: "view", number: 5, within: None, kind: Kind::Name(Names { of_enum: "VIEW_", values: &[("UNSPECIFIED", 0), ("BASIC", 1), ("FULL", 2)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "page_size", camel_name: "pageSize", number: 6, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Page size; 0 means 100. At most 1,000." },
+        Field { name: "page_token", camel_name: "pageToken", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
+    ] },
+    Message { name: "Workflow", is_choice: false, about: "", fields: &[
+        Field { name: "id", camel_name: "id", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the last step." },
+        Field { name: "state", camel_name: "state", number: 2, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "RUNNING while any step is unfinished. Then DISCARDED or CANCELLED if any step is, and otherwise COMPLETED." },
+        Field { name: "counts", camel_name: "counts", number: 3, within: None, kind: Kind::Message(43), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Number of retained steps in each state that has any." },
+        Field { name: "steps", camel_name: "steps", number: 4, within: None, kind: Kind::Message(1), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Steps in creation order, in which a step comes before those that it waits for." },
+        Field { name: "next_page_token", camel_name: "nextPageToken", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
+    ] },
+    Message { name: "StepCount", is_choice: false, about: "", fields: &[
+        Field { name: "state", camel_name: "state", number: 1, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "steps", camel_name: "steps", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+    ] },
     Message { name: "QueueStatsRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue name." },
@@ -306,14 +329,14 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "recent", camel_name: "recent", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Include samples from the last ten minutes. With more than 200 queues, only the busiest are sampled." },
     ] },
     Message { name: "ListQueuesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "queues", camel_name: "queues", number: 1, within: None, kind: Kind::Message(45), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "queues", camel_name: "queues", number: 1, within: None, kind: Kind::Message(48), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedQueue", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "stats", camel_name: "stats", number: 3, within: None, kind: Kind::Message(42), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "recent", camel_name: "recent", number: 4, within: None, kind: Kind::Message(46), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Samples, oldest first." },
+        Field { name: "stats", camel_name: "stats", number: 3, within: None, kind: Kind::Message(45), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "recent", camel_name: "recent", number: 4, within: None, kind: Kind::Message(49), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Samples, oldest first." },
         Field { name: "paused", camel_name: "paused", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "has_rules", camel_name: "hasRules", number: 6, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the queue has non-default settings." },
         Field { name: "max_length", camel_name: "maxLength", number: 7, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue length limit; 0 means unlimited." },
@@ -330,7 +353,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "ListMembersRequest", is_choice: false, about: "", fields: &[
     ] },
     Message { name: "ListMembersResponse", is_choice: false, about: "", fields: &[
-        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(49), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(52), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedMember", is_choice: false, about: "", fields: &[
         Field { name: "id", camel_name: "id", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -401,13 +424,15 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "ordered", camel_name: "ordered", number: 11, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it finishes. Can be changed only while the queue has no unfinished tasks." },
         Field { name: "max_length", camel_name: "maxLength", number: 12, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed it is rejected with QUEUE_FULL; retries and redrives never are." },
         Field { name: "max_bytes", camel_name: "maxBytes", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does." },
+        Field { name: "group_starts_max", camel_name: "groupStartsMax", number: 14, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000000)], about: "Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window. At most 1,000,000." },
+        Field { name: "group_starts_per_ms", camel_name: "groupStartsPerMs", number: 15, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 86400000)], about: "Period of the rate limit per group. Defaults to 1 second. At most 1 day." },
     ] },
     Message { name: "Queue", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "paused", camel_name: "paused", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(57), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
-        Field { name: "stats", camel_name: "stats", number: 5, within: None, kind: Kind::Message(42), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(60), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
+        Field { name: "stats", camel_name: "stats", number: 5, within: None, kind: Kind::Message(45), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "GetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -416,7 +441,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "SetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(57), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(60), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "PauseQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -442,13 +467,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListNamespacesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(68), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(71), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedNamespace", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "history_bytes", camel_name: "historyBytes", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Finished tasks and error texts. They count against neither limit, and are evicted when the store needs space." },
     ] },
     Message { name: "NamespaceUsage", is_choice: false, about: "", fields: &[
@@ -471,7 +496,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "GetRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision of the snapshot." },
     ] },
     Message { name: "ListRecordsRequest", is_choice: false, about: "", fields: &[
@@ -483,19 +508,19 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 6, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "ListRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision at which this page was read. To watch the records, request changes after the first page's revision." },
     ] },
     Message { name: "WriteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "request_id", camel_name: "requestId", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Idempotency key: a retry with the same id within three minutes is applied once and gets the same response. Without one, a retry is a new transaction. At most 128 bytes, no control characters." },
-        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
-        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(78), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
+        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(79), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
+        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(81), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "How long to wait until the transaction can commit; 0 means respond immediately. At most 60,000 ms." },
     ] },
     Message { name: "Condition", is_choice: true, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(77), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(80), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
         Field { name: "lease", camel_name: "lease", number: 2, within: None, kind: Kind::Message(12), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The lease on a task or record is still held. Required to change a leased record." },
     ] },
     Message { name: "RecordIs", is_choice: false, about: "", fields: &[
@@ -503,11 +528,11 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Expected revision; 0 means that the record must not exist." },
     ] },
     Message { name: "Effect", is_choice: true, about: "", fields: &[
-        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(79), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(80), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(81), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(82), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(83), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(82), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(83), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(84), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(85), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(86), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "settle", camel_name: "settle", number: 6, within: None, kind: Kind::Message(19), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which commits progress atomically with the other effects." },
     ] },
     Message { name: "Put", is_choice: false, about: "Sets a record's value. The store keeps values in memory.", fields: &[
@@ -538,7 +563,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the transaction committed. If not, nothing changed: a condition failed, a record was leased by another holder, or a counter would have exceeded its limit." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Revision of everything that the transaction changed, and the token of each lease that it acquired." },
         Field { name: "added", camel_name: "added", number: 3, within: None, kind: Kind::Signed, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "New value of each counter." },
-        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
+        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
     ] },
     Message { name: "ChangesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -548,13 +573,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "after_key", camel_name: "afterKey", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The last_key from the previous response." },
     ] },
     Message { name: "ChangesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(87), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
+        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(90), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The after_revision for the next request." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether more changes are already available." },
         Field { name: "last_key", camel_name: "lastKey", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if the response ends between two changes with the same revision." },
     ] },
     Message { name: "Change", is_choice: false, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(70), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(73), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
         Field { name: "removed", camel_name: "removed", number: 2, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "Schedule", is_choice: false, about: "", fields: &[
@@ -602,7 +627,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListSchedulesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(88), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(91), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
 ];
@@ -623,6 +648,7 @@ pub static METHODS: &[Method] = &[
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Act", request: "ActRequest", is_read: false, about: "Bulk action: retries, cancels or deletes tasks by id or by filter. Each succeeds or fails on its own." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Get", request: "GetRequest", is_read: true, about: "Returns a task. A finished task can be read until its retention ends." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/List", request: "ListRequest", is_read: true, about: "Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/GetWorkflow", request: "GetWorkflowRequest", is_read: true, about: "Returns the workflow that a task belongs to: the tasks that parent links connect. Its steps are paginated." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Count", request: "CountRequest", is_read: true, about: "Counts the tasks that match a filter. With an action, it is a dry run of that bulk action." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListFailures", request: "ListFailuresRequest", is_read: true, about: "Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/QueueStats", request: "QueueStatsRequest", is_read: true, about: "Returns a queue's task counts." },

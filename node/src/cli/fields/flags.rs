@@ -102,6 +102,7 @@ fn help(message: &str, field: &'static Field) -> &'static str {
             "Delay before the first retry. It doubles with each failure. The default is 1s"
         }
         (_, "retry_ms_max") => "Maximum delay between retries. The default is 1h",
+        (_, "group_starts_per_ms") => "Sliding window of --group-rate-limit. The default is 1s",
         (_, "starts_per_ms") => "Sliding window of --rate-limit. The default is 1s",
         (_, "keep_ms") => "How long completed tasks are retained. The default is 1d",
         _ => field.about.trim_end_matches('.'),

@@ -21,6 +21,7 @@ pub fn of(set: &v1::QueueRules) -> v1::QueueRules {
         },
         retry_ms_max: HOUR_MS.max(set.retry_ms_first),
         starts_per_ms: SECOND_MS,
+        group_starts_per_ms: SECOND_MS,
         keep_ms: FINISHED_AGE_MS_MAX,
         keep_tasks: FINISHED_ROWS_MAX,
         ..Default::default()

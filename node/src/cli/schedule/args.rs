@@ -59,7 +59,14 @@ pub struct Template;
 
 impl Flags for Template {
     type Of = v1::NewTask;
-    const OMITTED: &[&str] = &["id", "payload", "not_before_ms", "parent", "start_by_ms"];
+    const OMITTED: &[&str] = &[
+        "id",
+        "payload",
+        "not_before_ms",
+        "parent",
+        "needs_success",
+        "start_by_ms",
+    ];
 }
 
 impl Set {

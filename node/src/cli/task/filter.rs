@@ -63,7 +63,7 @@ impl Filter {
 }
 
 /// Accepts the names of the API and those of the web UI.
-fn state_parser() -> impl TypedValueParser<Value = i32> {
+pub fn state_parser() -> impl TypedValueParser<Value = i32> {
     let states = || (1..).map_while(|number| TaskState::try_from(number).ok());
     let names = |state: TaskState| {
         PossibleValue::new(state_name(state.into())).aliases(match state {

@@ -17,6 +17,7 @@ pub fn wait_reason(task: &v1::Task) -> Option<String> {
         Wait::GroupLimit => "its group is at its concurrency limit",
         Wait::Rate => "the queue is at its rate limit",
         Wait::Capacity => "the namespace is full, and has no space for another lease",
+        Wait::GroupRate => "its group is at its rate limit",
         Wait::Turn => "other tasks are ahead of it",
     };
     Some(match task.waits_until_ms {

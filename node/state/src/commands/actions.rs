@@ -1,9 +1,9 @@
-//! Administrative actions: retry, cancel or delete tasks, by id or by filter, regardless of who holds their leases.
+//! Administrative actions: retry, cancel or delete tasks, by id, filter or workflow, regardless of who holds their leases.
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Outcome, Settled};
-use crate::data::{State, Tier};
+use crate::data::{Demand, State, Tier};
 use crate::model::{Caller, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState};
 pub use crate::query::TaskFilter;
 use limits::LIST_SCAN_ROWS_MAX;
@@ -23,6 +23,9 @@ pub enum Target {
     // From feature level 7 on:
     /// The tasks that a search found, in ascending order, if they still match the filter.
     Found(Box<TaskFilter>, Vec<u64>),
+    // From feature level 8 on:
+    /// All steps of the workflow that this task belongs to.
+    Workflow(TaskId),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,8 +39,11 @@ pub enum Action {
 }
 
 impl Action {
-    pub fn changes(self, row: &TaskRow) -> bool {
-        !matches!(plan(row, self), Err(_) | Ok(ActionPlan::Unchanged(_)))
+    pub fn changes(self, state: &State, row: &TaskRow) -> bool {
+        !matches!(
+            plan(state, row, self),
+            Err(_) | Ok(ActionPlan::Unchanged(_))
+        )
     }
 }
 
@@ -129,6 +135,75 @@ impl State {
             Target::Found(filter, found) => {
                 self.act_on_all(namespace, &filter, Some(&found), action)
             }
+            Target::Workflow(id) => match self.act_on_workflow(by, namespace, &id, action) {
+                Ok(tasks) => Outcome::ActedOnAll {
+                    tasks,
+                    next_after_seq: 0,
+                },
+                Err(rejection) => Outcome::ActRejected(rejection),
+            },
+        }
+    }
+
+    /// Returns the number of steps that changed.
+    fn act_on_workflow(
+        &mut self,
+        by: Option<&Caller>,
+        namespace: &Name,
+        id: &TaskId,
+        action: Action,
+    ) -> Result<u64, Rejection> {
+        self.check_task(by, Permission::Manage, namespace, id)?;
+        let row = self
+            .task(namespace, id)
+            .ok_or_else(|| Rejection::TaskNotFound { id: id.clone() })?;
+        let mut steps = self.workflow(row.seq)?;
+        self.check_steps(by, Permission::Manage, &steps)?;
+        let is_finished = |state: &State, seq: Seq| {
+            state
+                .tables
+                .tasks
+                .get(seq)
+                .is_some_and(|row| row.finished_ms().is_some())
+        };
+        if action != Action::Run {
+            // Parents go first, so that none is released by the end of its children.
+            let changed = steps
+                .iter()
+                .filter(|seq| self.act_if_possible(**seq, action));
+            return Ok(changed.count() as u64);
+        }
+        steps.retain(|seq| is_finished(self, *seq));
+        let rows = steps
+            .iter()
+            .filter_map(|seq| self.tables.tasks.get(*seq))
+            .filter(|row| row.payload().is_some());
+        let demand = rows.fold(Demand::default(), |sum, row| {
+            sum + self.demand_of_redrive(row)
+        });
+        self.check_space(namespace, demand, Tier::Worker)?;
+        // Children go first, so that their parents wait for them. That also resumes the steps that had stopped.
+        for seq in steps.iter().rev() {
+            if is_finished(self, *seq) {
+                self.act_if_possible(*seq, action);
+            }
+        }
+        Ok(steps.iter().filter(|seq| !is_finished(self, **seq)).count() as u64)
+    }
+
+    /// Returns whether the task changed.
+    fn act_if_possible(&mut self, seq: Seq, action: Action) -> bool {
+        match self
+            .tables
+            .tasks
+            .get(seq)
+            .map(|row| plan(self, row, action))
+        {
+            None | Some(Err(_) | Ok(ActionPlan::Unchanged(_))) => false,
+            Some(Ok(plan)) => {
+                plan.act(self);
+                true
+            }
         }
     }
 
@@ -140,7 +215,7 @@ impl State {
     ) -> Result<Settled, Rejection> {
         let row = self.task(namespace, &id);
         let row = row.ok_or(Rejection::TaskNotFound { id })?;
-        let plan = plan(row, action)?;
+        let plan = plan(self, row, action)?;
         plan.check_space(self, namespace)
             .map_err(|(_, rejection)| rejection)?;
         Ok(plan.act(self))
@@ -200,7 +275,7 @@ impl State {
             }
             let row = self.tables.tasks.get(seq);
             let wanted = row.filter(|row| row.queue == queue && filter.matches(row, self));
-            match wanted.map(|row| plan(row, action)) {
+            match wanted.map(|row| plan(self, row, action)) {
                 None | Some(Err(_) | Ok(ActionPlan::Unchanged(_))) => {}
                 Some(Ok(plan)) => plans.push(plan),
             }
@@ -210,7 +285,7 @@ impl State {
     }
 }
 
-fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
+fn plan(state: &State, row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
     use TaskState::*;
     let (seq, task_state) = (row.seq, row.state());
     let id = || row.id.clone();
@@ -219,6 +294,9 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
         revision: row.revision,
     });
     match (action, task_state) {
+        (Action::Run, Discarded | Cancelled | Pending) if state.is_held_by_children(row) => {
+            Err(Rejection::NeedsSuccess { id: id() })
+        }
         (Action::Run, Discarded | Cancelled) => match row.payload() {
             Some(_) => Ok(ActionPlan::Run { seq, reset: true }),
             None => Err(Rejection::PayloadGone { id: id() }),

@@ -94,6 +94,7 @@ impl State {
             if let Some(queue) = queue {
                 self.count_start(queue);
                 if let Some(group) = self.group(*seq).cloned() {
+                    self.count_group_start(queue, &group);
                     let turn = Turn {
                         revision: self.revision(),
                         position: position as u32 + 1,

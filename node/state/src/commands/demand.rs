@@ -78,11 +78,7 @@ impl State {
 
     /// A dead letter is protected already, but its group and the results of its children may not be.
     pub(super) fn demand_of_redrive(&self, row: &TaskRow) -> Demand {
-        let results = self
-            .index
-            .results
-            .range((row.seq, Seq::MIN)..=(row.seq, Seq::MAX));
-        let results = results.filter_map(|(_, child)| self.tables.tasks.get(*child));
+        let results = self.results_of(row.seq);
         let results = results.filter(|child| self.index.part_of(child) == Part::History);
         let results: u64 = results.map(|child| self.task_bytes(child)).sum();
         let group = self.group(row.seq).map_or("", |group| group);
@@ -136,7 +132,7 @@ impl State {
 
     pub(super) fn awaiting_parent(&self, seq: Seq) -> Option<Seq> {
         let parent = self.tables.links.get(&seq)?.parent?;
-        self.is_unfinished(parent).then_some(parent)
+        self.awaits_results(parent).then_some(parent)
     }
 
     /// The task becomes history.

@@ -28,6 +28,7 @@ impl State {
         self.expire_leases();
         self.release_due();
         self.reopen_rate_limited();
+        self.expire_group_starts();
         self.enforce_retention();
         self.expire_record_leases();
         self.expire_records();
@@ -50,6 +51,10 @@ impl State {
             self.next_expiration().map(|(at, _)| at),
             delays.map(|until| meta.wall_time_at(until)),
             rate_limited.map(|at| meta.wall_time_at(at)),
+            index
+                .group_windows
+                .first()
+                .map(|(at, ..)| meta.wall_time_at(*at)),
             expirations.map(|row| meta.wall_time_at(row.end_ms)),
             index.retained_until.first().map(|(until, _)| *until),
             with_payload.map(|(ended, _)| ended.after(discarded_ms_max)),

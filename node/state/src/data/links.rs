@@ -77,6 +77,9 @@ impl State {
         let known = row.group.as_ref().and_then(|name| groups.name(name));
         row.group = known.cloned().or(row.group);
         let group = row.group.clone();
+        self.index
+            .children
+            .extend(row.parent.map(|parent| (parent, seq)));
         self.index.track(
             Direction::Remove,
             &task,
@@ -116,7 +119,7 @@ impl State {
             return;
         };
         if let Some(parent) = links.parent {
-            self.index.results.remove(&(parent, task.seq));
+            self.index.children.remove(&(parent, task.seq));
         }
         if let Some(group) = &links.group {
             self.update_turn(task.queue, group);
@@ -178,6 +181,7 @@ impl State {
         if row.children == 0 && task.is_some_and(can_become_pending) {
             self.update(parent, |row| row.enter(Phase::Pending));
         }
+        self.follow_children(parent);
     }
 
     fn end_child(&mut self, parent: Seq, has_failed: bool) {
@@ -190,16 +194,7 @@ impl State {
             ..row
         };
         self.set_parent(row);
-        let task = self.tables.tasks.get(parent);
-        if row.children == 0 && task.is_some_and(|task| task.state() == TaskState::Pending) {
-            let now = self.now();
-            self.update(parent, |row| {
-                row.enter(match row.not_before_ms > now.wall_time_ms {
-                    true => Phase::Scheduled,
-                    false => now.available(),
-                });
-            });
-        }
+        self.follow_children(parent);
     }
 
     /// From feature level 4 on, a retried child counts as unfinished again. Its parent waits for it, unless the parent
@@ -229,10 +224,12 @@ impl State {
         if let Some(parent) =
             parent.filter(|_| self.feature_level().has(Feature::UncountLateChildren))
         {
-            self.set_parent(ParentRow {
+            let row = ParentRow {
                 failed: parent.failed.saturating_sub(1),
                 ..**parent
-            });
+            };
+            self.set_parent(row);
+            self.follow_children(row.seq);
         }
     }
 

@@ -83,6 +83,12 @@ impl Loader {
                 tables.turns.check_next(&row, group.is_some())?;
                 state.set_turn(row.into_owned());
             }
+            Row::GroupWindow(row) => {
+                let queue = state.index.queues.get(row.queue.0 as usize);
+                let has_limit = queue.is_some_and(|queue| queue.settings.group_rate.is_some());
+                tables.group_windows.check_next(&row, has_limit)?;
+                state.set_group_window(row.into_owned());
+            }
             Row::Parent(row) => {
                 tables.parents.check_next(&row, has_task(row.seq))?;
                 state.set_parent(row.into_owned());

@@ -7,6 +7,7 @@ mod details;
 mod errors;
 mod expiration;
 mod fixed_limits;
+mod group_rate_limit;
 mod links;
 mod load;
 mod namespaces;
@@ -21,6 +22,7 @@ mod state;
 mod takeover;
 mod tasks;
 mod unique_keys;
+mod workflows;
 
 pub(crate) use self::allowance::*;
 pub use self::fixed_limits::*;

@@ -12,6 +12,10 @@ impl State {
     pub(crate) fn set_settings(&mut self, row: SettingsRow) {
         let queue = row.queue;
         let settings = QueueSettings::new(&row, &self.limits, self.feature_level());
+        let period = |settings: &QueueSettings| settings.group_rate.map(|rate| rate.per_ms);
+        if period(&settings) != period(&self.index.queues[queue].settings) {
+            self.clear_group_windows(queue);
+        }
         let is_default = SettingsRow {
             queue,
             ..SettingsRow::default()

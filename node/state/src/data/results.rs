@@ -1,7 +1,7 @@
 //! Retains the results of children until their parent finishes, because it may read them. From feature level 5 on.
 
 use super::state::State;
-use crate::model::{Direction, Feature, Phase, Seq};
+use crate::model::{Direction, Feature, Phase, Seq, TaskRow, TaskState};
 
 impl State {
     /// Exempts a completed child from retention while its parent is unfinished.
@@ -15,8 +15,7 @@ impl State {
         {
             return;
         }
-        self.index.results.insert((parent, seq));
-        if self.is_unfinished(parent) {
+        if self.awaits_results(parent) {
             self.index
                 .track_retention(Direction::Remove, row, self.extra_bytes(seq));
         }
@@ -24,13 +23,11 @@ impl State {
 
     /// Updates the retention of a parent's children after it has finished, been retried or been deleted.
     pub(crate) fn update_results_of(&mut self, parent: Seq) {
-        let direction = match self.is_unfinished(parent) {
+        let direction = match self.awaits_results(parent) {
             true => Direction::Remove,
             false => Direction::Add,
         };
-        let results = &self.index.results;
-        let results = results.range((parent, Seq::MIN)..=(parent, Seq::MAX));
-        let results: Vec<Seq> = results.map(|(_, seq)| *seq).collect();
+        let results = Vec::from_iter(self.results_of(parent).map(|row| row.seq));
         for seq in results {
             if let Some(row) = self.tables.tasks.get(seq) {
                 self.index
@@ -48,8 +45,18 @@ impl State {
         }
     }
 
-    pub(crate) fn is_unfinished(&self, seq: Seq) -> bool {
+    /// The completed children of a task.
+    pub(crate) fn results_of(&self, parent: Seq) -> impl Iterator<Item = &TaskRow> {
+        let is_retained = self.feature_level().has(Feature::RetainChildResults);
+        self.children_of(parent)
+            .filter(move |row| is_retained && row.state() == TaskState::Completed)
+    }
+
+    /// Whether a task may still read the results of its children. A step that has stopped may resume days later.
+    pub(crate) fn awaits_results(&self, seq: Seq) -> bool {
         let row = self.tables.tasks.get(seq);
-        row.is_some_and(|row| row.finished_ms().is_none())
+        row.is_some_and(|row| {
+            row.finished_ms().is_none() || row.payload().is_some() && self.needs_success(seq)
+        })
     }
 }

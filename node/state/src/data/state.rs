@@ -1,6 +1,6 @@
 //! `State`: the replicated tables and the indexes derived from them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
 use crate::model::{
-    CapacityRow, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, QueueSettings,
+    CapacityRow, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, QueueSettings, Seq,
     SettingsRow, Token,
 };
 
@@ -29,6 +29,8 @@ pub struct State {
     pub(crate) new_token: Token,
     /// The payload changes of the entry being applied.
     pub(crate) effects: Vec<PayloadEffect>,
+    /// Parents that must follow a change of their children. Empty between changes.
+    pub(crate) cascade: VecDeque<Seq>,
     pub(crate) scratch: Vec<u8>,
 }
 

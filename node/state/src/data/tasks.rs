@@ -51,7 +51,8 @@ impl State {
         let (queue, task_state) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
         let can_expire = row.can_expire();
-        if had_payload && row.payload().is_none() {
+        let drops_payload = had_payload && row.payload().is_none();
+        if drops_payload {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
         if is_finished {
@@ -81,7 +82,8 @@ impl State {
             self.update_links(seq, is_finished.then_some(task_state));
             self.retain_result(seq);
         }
-        if was_finished != is_finished && self.tables.parents.contains_key(&seq) {
+        if (was_finished != is_finished || drops_payload) && self.tables.parents.contains_key(&seq)
+        {
             self.update_results_of(seq);
         }
         self.update_overfull(queue);

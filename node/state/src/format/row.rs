@@ -7,9 +7,9 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AccessRow, CapacityRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, Ownership,
-    ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow, ScheduleRow, SealRow, SettingsRow,
-    TakeoverRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow, payload_hash,
+    AccessRow, CapacityRow, DetailsRow, ErrorsRow, GroupWindowRow, LinksRow, Name, NamespaceId,
+    Ownership, ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow, ScheduleRow, SealRow,
+    SettingsRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -47,6 +47,8 @@ pub enum Row<'a> {
     NamespaceWrite(NamespaceId, Cow<'a, WriteRow>),
     Capacity(CapacityRow),
     Quotas(Cow<'a, Quotas>),
+    // From feature level 8 on:
+    GroupWindow(Cow<'a, GroupWindowRow>),
 }
 
 impl WriteRow {

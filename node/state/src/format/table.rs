@@ -9,8 +9,8 @@ use imbl::OrdMap;
 
 use super::{InvalidSnapshot, Row, row_hash};
 use crate::model::{
-    DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, QueueId, ScheduleRow, Seq,
-    TurnRow, UniqueKeyRow,
+    DetailsRow, ErrorsRow, GroupWindowRow, LinksRow, Name, NamespaceId, ParentRow, QueueId,
+    ScheduleRow, Seq, TurnRow, UniqueKeyRow,
 };
 
 pub trait Keyed: Clone + Debug {
@@ -56,6 +56,7 @@ keyed! {
     Key: UniqueKeyRow, Seq = |row| row.seq;
     Links: LinksRow, Seq = |row| row.seq;
     Turn: TurnRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
+    GroupWindow: GroupWindowRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Parent: ParentRow, Seq = |row| row.seq;
     Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
     Errors: ErrorsRow, Seq = |row| row.seq, row.bytes();

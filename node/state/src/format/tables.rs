@@ -8,9 +8,9 @@ use imbl::OrdMap;
 
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
-    AccessRow, CapacityRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, Ownership,
-    ParentRow, PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow, SealRow, Seq, SettingsRow,
-    TakeoverRow, TurnRow, UniqueKeyRow,
+    AccessRow, CapacityRow, DetailsRow, ErrorsRow, GroupWindowRow, LinksRow, Meta, Name,
+    NamespaceId, Ownership, ParentRow, PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow,
+    SealRow, Seq, SettingsRow, TakeoverRow, TurnRow, UniqueKeyRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -27,6 +27,7 @@ pub struct Tables {
     pub links: Table<LinksRow>,
     /// Each group's position in the fair queuing rotation.
     pub turns: Table<TurnRow>,
+    pub group_windows: Table<GroupWindowRow>,
     pub parents: Table<ParentRow>,
     /// Error histories by `seq`.
     pub errors: Table<ErrorsRow>,
@@ -67,6 +68,7 @@ impl Tables {
             .chain(self.errors.all())
             .chain(self.details.all())
             .chain(self.store_rows())
+            .chain(self.group_windows.all())
     }
 
     /// The few rows that belong to the store as a whole.
@@ -133,6 +135,7 @@ impl Tables {
             self.keys.hash(),
             self.links.hash(),
             self.turns.hash(),
+            self.group_windows.hash(),
             self.parents.hash(),
             self.schedules.hash(),
             self.errors.hash(),

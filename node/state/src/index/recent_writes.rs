@@ -91,6 +91,7 @@ fn text_bytes(rejection: &Rejection) -> usize {
         Rejection::FeatureNotActive { .. }
         | Rejection::AlreadyEnded { .. }
         | Rejection::WrongState { .. }
+        | Rejection::NeedsSuccess { .. }
         | Rejection::PayloadGone { .. }
         | Rejection::RequestIdReused { .. }
         | Rejection::Quota { .. }

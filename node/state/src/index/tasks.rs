@@ -48,8 +48,8 @@ pub(crate) struct TaskIndex {
     /// The oldest finished task of each queue, by finish time and by the end of its retention.
     pub finished: BTreeSet<(WallTime, Seq)>,
     pub retained_until: BTreeSet<(WallTime, Seq)>,
-    /// Completed children as (parent, child).
-    pub results: BTreeSet<(Seq, Seq)>,
+    /// As (parent, child). The parent may have been deleted.
+    pub children: BTreeSet<(Seq, Seq)>,
     /// Discarded and cancelled tasks that can be retried, by finish time, and their total payload size.
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
     pub ended_payload_bytes: u64,
@@ -63,6 +63,8 @@ pub(crate) struct TaskIndex {
     pub ready_queues: BTreeSet<QueueId>,
     /// Rate-limited queues, by the time at which they may start a task again.
     pub rate_limited: BTreeSet<(DelayTime, QueueId)>,
+    /// The rate limit windows of groups, by the time at which their oldest start leaves them.
+    pub group_windows: BTreeSet<(DelayTime, QueueId, Arc<str>)>,
     /// Shared by all queues without settings.
     pub default_settings: Arc<QueueSettings>,
     /// The total size of stored payloads, and of results and last errors.
@@ -170,6 +172,14 @@ impl TaskIndex {
             .filter(|(_, id, ..)| *id.text == *claim_id)
             .map(|(_, _, _, seq)| *seq)
             .collect()
+    }
+
+    /// The children of a task that come after `after`, in creation order.
+    pub fn children_after(&self, parent: Seq, after: Seq) -> impl Iterator<Item = Seq> {
+        let children = self
+            .children
+            .range((parent, Seq(after.0.saturating_add(1)))..=(parent, Seq::MAX));
+        children.map(|(_, child)| *child)
     }
 
     pub fn runs_suspect(&self, namespace: NamespaceId, worker: &str) -> bool {

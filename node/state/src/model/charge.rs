@@ -1,7 +1,7 @@
 //! The memory that each row is charged, in bytes, with its index entries. The constants were measured and rounded up.
 //! Charges decide what apply rejects and evicts, so changing one requires a new feature level.
 
-use super::{Details, Name, RecordRow, ScheduleRow, SettingsRow, TaskId, TaskRow};
+use super::{Details, GroupWindowRow, Name, RecordRow, ScheduleRow, SettingsRow, TaskId, TaskRow};
 
 /// A completed task with a short error. A waiting one takes a third less, but needs room to complete.
 const TASK_BYTES: u64 = 330;
@@ -44,6 +44,10 @@ pub fn links(group: &str) -> u64 {
 /// A group with unfinished tasks.
 pub fn group(name: &str) -> u64 {
     850 + text(name)
+}
+
+pub fn group_window(row: &GroupWindowRow) -> u64 {
+    400 + text(&row.group) + row.starts.bytes()
 }
 
 pub fn details(details: &Details, progress: &str) -> u64 {

@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::QueueRules;
 
-use super::{Encoded, Feature, Level, Limits, QueueId, RateLimit, RecentStarts, Seq, WindowMode};
+use super::{
+    Encoded, Feature, GROUP_TIMES_MAX, Level, Limits, QueueId, RateLimit, RecentStarts, Seq,
+    TIMES_MAX, WindowMode,
+};
 use limits::ATTEMPTS_DEFAULT;
 
 /// Only queues with settings have a row. Persisted as postcard.
@@ -31,6 +34,7 @@ pub(crate) struct QueueSettings {
     pub max_length: u64,
     pub max_bytes: u64,
     pub rate: Option<RateLimit>,
+    pub group_rate: Option<RateLimit>,
     pub keep_ms: u64,
     /// Finished tasks beyond this count are still retained for `keep_ms_min`, because a caller that lost a response
     /// retries and must find the result.
@@ -74,6 +78,13 @@ impl QueueSettings {
                     false => WindowMode::Buckets,
                     true => WindowMode::Starts,
                 },
+                times_max: TIMES_MAX,
+            }),
+            group_rate: (set.group_starts_max > 0).then(|| RateLimit {
+                starts_max: set.group_starts_max.into(),
+                per_ms: or(set.group_starts_per_ms, 1_000),
+                mode: WindowMode::Starts,
+                times_max: GROUP_TIMES_MAX,
             }),
             keep_ms: or(set.keep_ms, limits.finished_age_ms_max),
             keep_tasks: or(set.keep_tasks, u64::MAX),
@@ -92,6 +103,7 @@ impl QueueSettings {
                 true => self.fifo_running_max,
                 false => self.group_running_max,
             },
+            starts_max: self.group_rate.map_or(u64::MAX, |rate| rate.starts_max),
             ordered: self.ordered,
         }
     }
@@ -106,6 +118,7 @@ impl Default for QueueSettings {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GroupSettings {
     pub running_max: u64,
+    pub starts_max: u64,
     /// FIFO: a group's tasks run one at a time, in creation order.
     pub ordered: bool,
 }

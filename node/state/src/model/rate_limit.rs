@@ -1,20 +1,26 @@
-//! The rate limit of a queue: a sliding window over the times at which its tasks started.
+//! The rate limit of a queue or a group: a sliding window over the times at which its tasks started.
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::QueueId;
 use super::clocks::DelayTime;
 
 /// The number of buckets per period in `WindowMode::Buckets`.
 const BUCKETS: u64 = 16;
 
 /// The most start times that are stored. Under a higher limit, consecutive starts share a time.
-const TIMES_MAX: u64 = 128;
+pub(crate) const TIMES_MAX: u64 = 128;
+/// Likewise for a group, of which there may be millions.
+pub(crate) const GROUP_TIMES_MAX: u64 = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateLimit {
     pub starts_max: u64,
     pub per_ms: u64,
     pub mode: WindowMode,
+    pub times_max: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +46,14 @@ impl RateLimit {
     }
 }
 
+/// A group has this row while it has starts in its window. Persisted as postcard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupWindowRow {
+    pub queue: QueueId,
+    pub group: Arc<str>,
+    pub starts: RecentStarts,
+}
+
 /// Pairs of a time and a number of starts, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentStarts(Vec<(DelayTime, u64)>);
@@ -51,8 +65,21 @@ impl RecentStarts {
         counts.fold(rate.starts_max, u64::saturating_sub)
     }
 
-    pub(crate) fn add(&mut self, rate: RateLimit, now_ms: DelayTime) {
+    /// Includes the starts that `expire` would remove.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.iter().map(|(_, count)| count).sum()
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        size_of_val(&self.0[..]) as u64
+    }
+
+    pub(crate) fn expire(&mut self, rate: RateLimit, now_ms: DelayTime) {
         self.0.retain(|(at, _)| rate.end_ms(*at) > now_ms);
+    }
+
+    pub(crate) fn add(&mut self, rate: RateLimit, now_ms: DelayTime) {
+        self.expire(rate, now_ms);
         match (rate.mode, self.0.last_mut()) {
             (WindowMode::Buckets, Some((from, started)))
                 if now_ms < from.after(rate.bucket_ms()) =>
@@ -60,7 +87,7 @@ impl RecentStarts {
                 *started += 1;
             }
             (WindowMode::Starts, Some((last, started)))
-                if *started < rate.starts_max.div_ceil(TIMES_MAX) =>
+                if *started < rate.starts_max.div_ceil(rate.times_max) =>
             {
                 (*last, *started) = (now_ms, *started + 1);
             }
@@ -132,6 +159,7 @@ mod tests {
                     starts_max,
                     per_ms,
                     mode,
+                    times_max: TIMES_MAX,
                 };
                 // Work arrives in bursts of varying size.
                 let times = play(rate, step_ms, |step| step % 5);
@@ -148,6 +176,7 @@ mod tests {
                 starts_max,
                 per_ms: 3_600_000,
                 mode: WindowMode::Starts,
+                times_max: TIMES_MAX,
             };
             let times = play(rate, rate.per_ms / starts_max, |_| 1);
             assert_eq!(times.len() as u64, 20 * starts_max);

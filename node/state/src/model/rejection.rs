@@ -87,6 +87,11 @@ pub enum Rejection {
     /// From feature level 7 on.
     #[error("{0}")]
     NoSpace(Box<Shortage>),
+    // From feature level 8 on:
+    #[error(
+        "task {id} runs only after its children have completed; retry those that failed, or the whole workflow"
+    )]
+    NeedsSuccess { id: TaskId },
 }
 
 impl Rejection {
@@ -138,6 +143,8 @@ pub enum LimitKind {
     // From feature level 7 on:
     NamespaceQueues,
     NamespaceSchedules,
+    // From feature level 8 on:
+    WorkflowSteps,
 }
 
 impl LimitKind {
@@ -157,6 +164,7 @@ impl LimitKind {
             LimitKind::MemberNumber => "as the highest number of a member",
             LimitKind::WriteBytes => "bytes for the writes of the last minutes",
             LimitKind::DetailsBytes => "bytes of labels, traces and progress in the store",
+            LimitKind::WorkflowSteps => "steps in a workflow that is read or changed as a whole",
             LimitKind::NamespaceQueues => "queues, which is this namespace's share; delete some",
             LimitKind::NamespaceSchedules => {
                 "schedules, which is this namespace's share; delete some"

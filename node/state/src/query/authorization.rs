@@ -1,10 +1,12 @@
 //! Authorization checks that need the state: the queue of a task or schedule that is named by its id, and what a list
 //! may contain. A task that the caller may not read is reported as not found.
 
+use std::collections::BTreeSet;
+
 use crate::data::State;
 use crate::model::{
-    Caller, Denial, KeyRange, Name, Pattern, Permission, Rejection, ResourceKind, Scope, TaskId,
-    queue_of_schedule,
+    Caller, Denial, KeyRange, Name, Pattern, Permission, Rejection, ResourceKind, Scope, Seq,
+    TaskId, queue_of_schedule,
 };
 
 impl State {
@@ -20,6 +22,30 @@ impl State {
         let queue = row.and_then(|row| Some(self.queue_names(row.queue)?.1));
         let absent = || Rejection::TaskNotFound { id: id.clone() };
         self.check_queue(caller, permission, namespace, queue, absent)
+    }
+
+    /// Checks a permission on the queue of each step of a workflow. Leaving steps out would misrepresent it.
+    pub(crate) fn check_steps(
+        &self,
+        caller: Option<&Caller>,
+        permission: Permission,
+        steps: &[Seq],
+    ) -> Result<(), Rejection> {
+        let Some(caller) = caller else {
+            return Ok(());
+        };
+        let queues = BTreeSet::from_iter(
+            steps
+                .iter()
+                .filter_map(|seq| Some(self.tables.tasks.get(*seq)?.queue)),
+        );
+        let mut names = queues
+            .into_iter()
+            .filter_map(|queue| self.queue_names(queue));
+        let check = |(namespace, queue)| {
+            self.check_permission(caller, permission, Scope::Queue(namespace, queue))
+        };
+        names.try_for_each(check).map_err(Rejection::NotAllowed)
     }
 
     /// A caller that may not even read the queue gets the `absent` error, which reveals nothing.

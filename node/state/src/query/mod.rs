@@ -13,6 +13,7 @@ mod search;
 mod selection;
 mod task_view;
 mod tasks;
+mod workflows;
 
 pub use self::capacity::Survey;
 pub use self::failures::*;
@@ -22,3 +23,4 @@ pub use self::records::*;
 pub use self::search::*;
 pub use self::selection::*;
 pub use self::tasks::*;
+pub use self::workflows::*;

@@ -87,7 +87,9 @@ impl State {
             message: failure::message(&error.text).into(),
         });
         let mut errors: Vec<_> = errors.collect();
-        if let (Some(last), Some(text)) = (errors.last_mut(), &row.history().error) {
+        // The reason why a step has stopped is not the error of an attempt.
+        let own = row.history().error.as_ref().filter(|_| !row.is_stopped());
+        if let (Some(last), Some(text)) = (errors.last_mut(), own) {
             last.message = failure::message(text).into();
         }
         errors
@@ -132,6 +134,12 @@ impl State {
             .and_then(|group| queue.groups.get(group));
         if group.is_some_and(|group| group.running >= queue.settings.group_running_max) {
             return (Wait::GroupLimit, WallTime::NONE);
+        }
+        if let Some(at_ms) = self
+            .group(row.seq)
+            .and_then(|group| self.group_throttled_until(row.queue, group))
+        {
+            return (Wait::GroupRate, self.tables.meta.wall_time_at(at_ms));
         }
         if self.lease_capacity(queue.namespace) == 0 {
             return (Wait::Capacity, WallTime::NONE);

@@ -38,8 +38,7 @@ impl QueueIndex {
                 let head = head.filter(|row| row.history().token != skip_token);
                 (Box::new(head.map(|row| &**row).into_iter()), 1)
             } else {
-                let max = self.settings.group_running_max;
-                let left = max.saturating_sub(group.running);
+                let left = group.startable(self.settings.group_settings());
                 (Box::new(tasks(&group.available)), left)
             };
             let tasks = tasks.peekable();
@@ -70,7 +69,7 @@ struct DispatchIter<'a> {
 
 struct GroupCursor<'a> {
     tasks: Peekable<Boxed<'a, TaskRow>>,
-    /// Its remaining concurrency slots.
+    /// How many more tasks its limits let it start.
     left: u64,
 }
 

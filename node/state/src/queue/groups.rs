@@ -1,5 +1,5 @@
 //! The round-robin rotation of a queue's groups. The group at the front supplies a task and moves to the back, so a
-//! flood in one group does not starve the others. A group at its concurrency limit leaves the rotation.
+//! flood in one group does not starve the others. A group at its concurrency or rate limit leaves the rotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +17,8 @@ pub(crate) struct Groups {
     waiting: u64,
     startable: u64,
     ages: Ages,
+    /// The starts in the rate limit window of each group that has any. A window outlasts its group's tasks.
+    starts: BTreeMap<Arc<str>, u64>,
     /// In a FIFO queue, when each task became available, unless that was at its creation.
     available_since: BTreeMap<Seq, WallTime>,
 }
@@ -81,15 +83,34 @@ impl Groups {
                 (true, Some(_), Direction::Remove) => _ = self.available_since.remove(&row.seq),
             }
         }
-        let group = self.by_name.entry(name.clone()).or_default();
+        let group = self.get_or_add(name);
         group.count(direction, row, settings);
         self.track_group(Direction::Add, name, settings);
     }
 
     pub fn set_turn(&mut self, name: &Arc<str>, turn: Turn, settings: GroupSettings) {
         self.track_group(Direction::Remove, name, settings);
-        self.by_name.entry(name.clone()).or_default().turn = turn;
+        self.get_or_add(name).turn = turn;
         self.track_group(Direction::Add, name, settings);
+    }
+
+    pub fn set_starts(&mut self, name: &Arc<str>, starts: u64, settings: GroupSettings) {
+        self.track_group(Direction::Remove, name, settings);
+        match starts {
+            0 => self.starts.remove(name),
+            _ => self.starts.insert(name.clone(), starts),
+        };
+        if let Some(group) = self.by_name.get_mut(name) {
+            group.starts = starts;
+        }
+        self.track_group(Direction::Add, name, settings);
+    }
+
+    fn get_or_add(&mut self, name: &Arc<str>) -> &mut Group {
+        self.by_name.entry(name.clone()).or_insert_with(|| Group {
+            starts: self.starts.get(name).copied().unwrap_or(0),
+            ..Group::default()
+        })
     }
 
     /// The group must have no unfinished tasks.
@@ -137,6 +158,8 @@ pub(crate) struct Group {
     pub waiting: u64,
     pub running: u64,
     pub unfinished: u64,
+    /// A copy of its entry in `Groups::starts`, which saves a lookup on every change.
+    starts: u64,
     pub turn: Turn,
     /// In a FIFO queue, the tasks that hold a position, with the priority of those that are available. Scheduled and
     /// pending tasks take their position later.
@@ -150,7 +173,10 @@ impl Group {
             true => u64::from(self.fifo_head().is_some()),
             false => self.waiting,
         };
-        candidates.min(settings.running_max.saturating_sub(self.running))
+        let slots = settings.running_max.saturating_sub(self.running);
+        candidates
+            .min(slots)
+            .min(settings.starts_max.saturating_sub(self.starts))
     }
 
     /// The only task that a FIFO group may start, and its priority.

@@ -51,7 +51,11 @@ impl TaskIndex {
                 self.namespace_allocator.clone(),
                 self.queue_allocator.clone(),
             ),
-            (self.empty.clone(), self.results.clone()),
+            (
+                self.empty.clone(),
+                self.children.clone(),
+                self.group_windows.clone(),
+            ),
             self.expirations.clone(),
         );
         let accounts = self.accounts.namespaces.iter().cloned().enumerate();

@@ -170,6 +170,13 @@ impl Bounded for v1::ListRequest {
     }
 }
 
+impl Bounded for v1::GetWorkflowRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.at_most("page_size", self.page_size, GET_WORKFLOW_PAGE_SIZE_MAX)?;
+        Ok(())
+    }
+}
+
 impl Bounded for v1::QueueStatsRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         Ok(())
@@ -238,6 +245,8 @@ impl Bounded for v1::QueueRules {
         at.at_most("starts_per_ms", self.starts_per_ms, QUEUE_RULES_STARTS_PER_MS_MAX)?;
         at.at_most("keep_ms", self.keep_ms, QUEUE_RULES_KEEP_MS_MAX)?;
         at.at_most("keep_tasks", self.keep_tasks, QUEUE_RULES_KEEP_TASKS_MAX)?;
+        at.at_most("group_starts_max", self.group_starts_max, QUEUE_RULES_GROUP_STARTS_MAX)?;
+        at.at_most("group_starts_per_ms", self.group_starts_per_ms, QUEUE_RULES_GROUP_STARTS_PER_MS_MAX)?;
         Ok(())
     }
 }

@@ -120,6 +120,7 @@ impl SnapshotHandle {
 
     /// Writes verified payloads back to their places.
     pub(crate) fn overwrite(&self, payloads: &[(PayloadFacts, Bytes)]) -> io::Result<()> {
+        let step = Step::PayloadsRepair;
         for run in
             payloads.chunk_by(|(one, _), (next, _)| self.file_of(one.seq) == self.file_of(next.seq))
         {

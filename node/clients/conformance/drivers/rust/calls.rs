@@ -1,7 +1,7 @@
 //! The calls on tasks, queues and schedules.
 
 use serde_json::{Value, json};
-use taskstore_api::v1;
+use taskstore_api::{Steps, v1};
 
 use crate::Driver;
 use crate::protocol::{Command, Data, Result, describe};
@@ -28,6 +28,60 @@ impl Driver {
                 return Ok(
                     json!({"id": created.id, "revision": revision, "existed": created.existed}),
                 );
+            }
+            "create_workflow" => {
+                let step = |id: &str| {
+                    Steps::new(
+                        &queue,
+                        v1::NewTask {
+                            id: id.into(),
+                            ..Default::default()
+                        },
+                    )
+                };
+                let first = Steps::parallel(command.tasks.iter().map(|task| step(&task.id)));
+                let steps = first.then(step(&id)).then(step(&command.name).always());
+                return Ok(json!(client.create_workflow(&self.namespace, steps).await?));
+            }
+            "children" => {
+                let children = client.children(&request!(self, Task { id })).await?;
+                let result = |task: &v1::Task| serde_json::from_slice::<Value>(&task.result).ok();
+                return Ok(children
+                    .iter()
+                    .map(|task| json!([task.id, result(task)]))
+                    .collect());
+            }
+            "workflow" => {
+                let workflow = client
+                    .get_workflow(request!(
+                        self,
+                        GetWorkflowRequest {
+                            id,
+                            page_size: 1_000
+                        }
+                    ))
+                    .await?;
+                let state = workflow
+                    .state()
+                    .as_str_name()
+                    .trim_start_matches("TASK_STATE_");
+                return Ok(json!([workflow.id, state, workflow.steps.len()]));
+            }
+            "act_on_workflow" => {
+                let action = v1::Action::from_str_name(&format!("ACTION_{}", command.action));
+                let action = action.ok_or("unknown action")?.into();
+                return Ok(json!(
+                    client
+                        .act(request!(
+                            self,
+                            ActRequest {
+                                action,
+                                workflow: id
+                            }
+                        ))
+                        .await?
+                        .tasks
+                ));
             }
             "create_many" => {
                 let tasks = command
@@ -197,6 +251,14 @@ impl Driver {
                     .pages(request!(self, ListQueuesRequest {}), read)
                     .await?;
                 return Ok(names.into());
+            }
+            "set_group_rate" => {
+                let limit = |rules: &mut v1::QueueRules| {
+                    (rules.group_starts_max, rules.group_starts_per_ms) = (1, command.every_ms)
+                };
+                client
+                    .update_queue(request!(self, GetQueueRequest { queue }), limit)
+                    .await?
             }
             "set_queue" => {
                 let get = request!(self, GetQueueRequest { queue });

@@ -106,9 +106,8 @@ impl Driver {
             "record" | "records" | "put" | "delete" | "add" | "write" | "lock" | "unlock"
             | "watch" => self.record_call(command).await,
             call if call.contains("schedule") => self.schedule_call(command).await,
-            "queue" | "set_queue" | "stats" | "queues" | "pause" | "resume" | "delete_queue" => {
-                self.queue_call(command).await
-            }
+            "queue" | "set_queue" | "set_group_rate" | "stats" | "queues" | "pause" | "resume"
+            | "delete_queue" => self.queue_call(command).await,
             _ => self.task_call(command).await,
         }
     }

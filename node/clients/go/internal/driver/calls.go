@@ -57,6 +57,30 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "queue":
 		info, err := s.Queue(ctx, c.Queue)
 		return object{"paused": info.Paused, "running_max": info.Settings.Concurrency}, err
+	case "create_workflow":
+		var first []taskstore.Steps
+		for _, task := range c.Tasks {
+			first = append(first, queue.Step(nil, taskstore.Options{ID: task.ID}))
+		}
+		last := queue.Step(nil, taskstore.Options{ID: c.Name}).Always()
+		return s.CreateWorkflow(ctx, taskstore.Parallel(first...), queue.Step(nil, taskstore.Options{ID: c.ID}), last)
+	case "children":
+		children, err := s.Children(ctx, c.ID)
+		var results [][]any
+		for _, child := range children {
+			result, _ := queue.DecodeResult(child)
+			results = append(results, []any{child.ID, result})
+		}
+		return results, err
+	case "workflow":
+		workflow, err := s.Workflow(ctx, c.ID)
+		return []any{workflow.ID, workflow.State, len(workflow.Steps)}, err
+	case "act_on_workflow":
+		return s.ActOnWorkflow(ctx, taskstore.Action(c.Action), c.ID)
+	case "set_group_rate":
+		return s.SetQueue(ctx, c.Queue, func(settings *taskstore.QueueSettings) {
+			settings.GroupRateLimit, settings.GroupRatePeriod = 1, c.Every.duration()
+		})
 	case "set_queue":
 		return s.SetQueue(ctx, c.Queue, func(settings *taskstore.QueueSettings) { settings.Concurrency = c.RunningMax })
 	case "stats":

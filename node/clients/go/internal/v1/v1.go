@@ -40,6 +40,7 @@ const ListLabelsBytesMax = 128
 const ListKindBytesMax = 128
 const ListGroupBytesMax = 128
 const ListErrorBytesMax = 256
+const GetWorkflowPageSizeMax = 1000
 const ListQueuesPrefixBytesMax = 63
 const ListQueuesPageSizeMax = 1000
 const PutRecordValueBytesMax = 1048576
@@ -58,6 +59,8 @@ const QueueRulesStartsMax = 1000000
 const QueueRulesStartsPerMsMax = 86400000
 const QueueRulesKeepMsMax = 7776000000
 const QueueRulesKeepTasksMax = 1000000
+const QueueRulesGroupStartsMax = 1000000
+const QueueRulesGroupStartsPerMsMax = 86400000
 const ListNamespacesPageSizeMax = 1000
 const GetRecordsKeysMax = 1000
 const ListRecordsPrefixBytesMax = 512
@@ -90,6 +93,7 @@ type NewTask struct {
 	Labels        []string `json:"labels,omitzero"`
 	RunMsMax      Duration `json:"run_ms_max,omitzero"`
 	StartByMs     Time     `json:"start_by_ms,omitzero"`
+	NeedsSuccess  bool     `json:"needs_success,omitzero"`
 	Traceparent   string   `json:"traceparent,omitzero"`
 	Tracestate    string   `json:"tracestate,omitzero"`
 }
@@ -127,6 +131,7 @@ type Task struct {
 	Labels         []string    `json:"labels,omitzero"`
 	RunMsMax       Duration    `json:"run_ms_max,omitzero"`
 	StartByMs      Time        `json:"start_by_ms,omitzero"`
+	NeedsSuccess   bool        `json:"needs_success,omitzero"`
 	Traceparent    string      `json:"traceparent,omitzero"`
 	Tracestate     string      `json:"tracestate,omitzero"`
 }
@@ -330,6 +335,7 @@ type ActRequest struct {
 	IDs       []string `json:"ids,omitzero"`
 	Filter    *Filter  `json:"filter,omitzero"`
 	Action    Enum     `json:"action,omitzero"`
+	Workflow  string   `json:"workflow,omitzero"`
 }
 
 type ActResponse struct {
@@ -373,6 +379,29 @@ type ListResponse struct {
 	Tasks         []Task `json:"tasks,omitzero"`
 	NextPageToken string `json:"next_page_token,omitzero"`
 	Revision      uint64 `json:"revision,omitzero,string"`
+}
+
+type GetWorkflowRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	ID        string `json:"id,omitzero"`
+	Children  bool   `json:"children,omitzero"`
+	States    []Enum `json:"states,omitzero"`
+	View      Enum   `json:"view,omitzero"`
+	PageSize  int    `json:"page_size,omitzero"`
+	PageToken string `json:"page_token,omitzero"`
+}
+
+type Workflow struct {
+	ID            string      `json:"id,omitzero"`
+	State         Enum        `json:"state,omitzero"`
+	Counts        []StepCount `json:"counts,omitzero"`
+	Steps         []Task      `json:"steps,omitzero"`
+	NextPageToken string      `json:"next_page_token,omitzero"`
+}
+
+type StepCount struct {
+	State Enum   `json:"state,omitzero"`
+	Steps uint64 `json:"steps,omitzero"`
 }
 
 type QueueStatsRequest struct {
@@ -503,19 +532,21 @@ type ReleaseRecordRequest struct {
 }
 
 type QueueRules struct {
-	AttemptsMax     int      `json:"attempts_max,omitzero"`
-	CrashesMax      int      `json:"crashes_max,omitzero"`
-	RetryMsFirst    Duration `json:"retry_ms_first,omitzero"`
-	RetryMsMax      Duration `json:"retry_ms_max,omitzero"`
-	RunningMax      int      `json:"running_max,omitzero"`
-	GroupRunningMax int      `json:"group_running_max,omitzero"`
-	StartsMax       int      `json:"starts_max,omitzero"`
-	StartsPerMs     Duration `json:"starts_per_ms,omitzero"`
-	KeepMs          Duration `json:"keep_ms,omitzero"`
-	KeepTasks       uint64   `json:"keep_tasks,omitzero"`
-	Ordered         bool     `json:"ordered,omitzero"`
-	MaxLength       uint64   `json:"max_length,omitzero"`
-	MaxBytes        uint64   `json:"max_bytes,omitzero"`
+	AttemptsMax      int      `json:"attempts_max,omitzero"`
+	CrashesMax       int      `json:"crashes_max,omitzero"`
+	RetryMsFirst     Duration `json:"retry_ms_first,omitzero"`
+	RetryMsMax       Duration `json:"retry_ms_max,omitzero"`
+	RunningMax       int      `json:"running_max,omitzero"`
+	GroupRunningMax  int      `json:"group_running_max,omitzero"`
+	StartsMax        int      `json:"starts_max,omitzero"`
+	StartsPerMs      Duration `json:"starts_per_ms,omitzero"`
+	KeepMs           Duration `json:"keep_ms,omitzero"`
+	KeepTasks        uint64   `json:"keep_tasks,omitzero"`
+	Ordered          bool     `json:"ordered,omitzero"`
+	MaxLength        uint64   `json:"max_length,omitzero"`
+	MaxBytes         uint64   `json:"max_bytes,omitzero"`
+	GroupStartsMax   int      `json:"group_starts_max,omitzero"`
+	GroupStartsPerMs Duration `json:"group_starts_per_ms,omitzero"`
 }
 
 type Queue struct {

@@ -36,6 +36,7 @@ from .client.records import (
 from .client.schedules import Schedule
 from .client.store import AsyncStore, Store
 from .client.typed_queue import TypedQueue
+from .client.workflows import Steps, Workflow, chain, step
 from .errors import (
     BatchError,
     ConflictError,
@@ -88,6 +89,7 @@ __all__ = [
     "ScheduleNotFoundError",
     "ScheduleOptions",
     "Settle",
+    "Steps",
     "Store",
     "StoreError",
     "StoreFullError",
@@ -98,5 +100,8 @@ __all__ = [
     "UnavailableError",
     "Unchanged",
     "Worker",
+    "Workflow",
     "Written",
+    "chain",
+    "step",
 ]

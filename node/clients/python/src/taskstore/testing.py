@@ -4,35 +4,35 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import json
-import re
-from base64 import b64decode
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
-from urllib.parse import unquote
 
 from .client.store import AsyncStore, Store
-from .protocol.validation import check_task
 from .protocol.wire import content_type_of, decode
-from .task import Complete, Failure, Release, Task
-from .transport.retry import Attempt, Response
+from .recording import Recording
+from .task import Complete, NewTask, Outcome, Task
 from .worker import executors
 
 if TYPE_CHECKING:
+    from .transport.retry import Attempt, Response
     from .worker import Worker
 
-__all__ = ["AsyncRecordingStore", "RecordingStore", "run_task", "run_task_async"]
+__all__ = ["AsyncRecordingStore", "RecordingStore", "run_all", "run_all_async", "run_task", "run_task_async"]
 
 
 class RecordingStore(Store):
-    """Validates the tasks of `create` and `create_many`, and appends them to `created`."""
+    """Validates new tasks, and appends them to `created`. Nothing is deduplicated.
+
+    It also reads tasks and workflows, keeps schedules, and runs transactions that create or complete tasks.
+    """
 
     def __init__(self) -> None:
         super().__init__()
-        self.created: list[Task] = []
+        self.recording = Recording()
+        self.created = self.recording.created
 
     def _send(self, attempt: Attempt) -> Response:
-        return _record(attempt, self.created)
+        return self.recording.respond(attempt)
 
 
 class AsyncRecordingStore(AsyncStore):
@@ -40,24 +40,27 @@ class AsyncRecordingStore(AsyncStore):
 
     def __init__(self) -> None:
         super().__init__()
-        self.created: list[Task] = []
+        self.recording = Recording()
+        self.created = self.recording.created
 
     async def _send(self, attempt: Attempt) -> Response:
-        return _record(attempt, self.created)
+        return self.recording.respond(attempt)
 
 
-def _record(attempt: Attempt, created: list[Task]) -> Response:
-    route = re.search(r"/queues/([^/]*)/tasks(:batch)?$", attempt.path)
-    if not route or not attempt.content:
-        raise NotImplementedError("a recording store supports only create and create_many")
-    queue, is_batch, request = unquote(route[1]), route[2], json.loads(attempt.content)
-    results = []
-    for body in request["tasks"] if is_batch else [request]:
-        check_task(queue, body, len(b64decode(body["payload"])))
-        created.append(Task.read({**body, "queue": queue}))
-        results.append({"id": body["id"], "revision": len(created), "existed": False})
-    response = {"results": [{"created": one} for one in results]} if is_batch else results[0]
-    return Response(200, {}, json.dumps(response).encode())
+def run_all(worker: Worker, store: RecordingStore | AsyncRecordingStore) -> None:
+    """Run all recorded tasks, and those that they create, in the order of their workflows.
+
+    Each task gets one attempt, without its delay, and is dead-lettered unless it completes. Read the outcomes
+    with `get`, `result` or `workflow`.
+    """
+    for task in store.recording.runnable():
+        store.recording.settle(task.id, _attempt(worker, task))
+
+
+async def run_all_async(worker: Worker, store: RecordingStore | AsyncRecordingStore) -> None:
+    """Like `run_all`, inside an event loop."""
+    for task in store.recording.runnable():
+        store.recording.settle(task.id, await _attempt_async(worker, task))
 
 
 def run_task(worker: Worker, task: Task) -> Any:
@@ -65,26 +68,40 @@ def run_task(worker: Worker, task: Task) -> Any:
 
     Return the result as a producer would read it, or raise the `Failure` or `Release` that settles it.
     """
-    handler = worker.handler_for(task)
-    if inspect.iscoroutinefunction(handler):
-        return asyncio.run(run_task_async(worker, task))
-    return _unwrap(task, executors.run_handler(handler, _claimed(task)))
+    return _unwrap(task, _attempt(worker, task))
 
 
 async def run_task_async(worker: Worker, task: Task) -> Any:
     """Like `run_task`, inside an event loop."""
-    handler = worker.handler_for(task)
+    return _unwrap(task, await _attempt_async(worker, task))
+
+
+def _attempt(worker: Worker, task: Task) -> Outcome:
+    handler = _handler_for(worker, task)
+    if inspect.iscoroutinefunction(handler):
+        return asyncio.run(_attempt_async(worker, task))
+    return executors.run_handler(handler, _claimed(task))
+
+
+async def _attempt_async(worker: Worker, task: Task) -> Outcome:
+    handler = _handler_for(worker, task)
     if not inspect.iscoroutinefunction(handler):
-        return await asyncio.to_thread(run_task, worker, task)
+        return await asyncio.to_thread(_attempt, worker, task)
     run = executors.run_on_loop(asyncio.get_running_loop(), handler, _claimed(task))
-    return _unwrap(task, await asyncio.wrap_future(run.ended))
+    return await asyncio.wrap_future(run.ended)
+
+
+def _handler_for(worker: Worker, task: Task | NewTask) -> executors.Handler:
+    if isinstance(task, NewTask):
+        raise TypeError("a NewTask has no queue: create it in a RecordingStore, and pass `store.created[0]`")
+    return worker.handler_for(task)
 
 
 def _claimed(task: Task) -> Task:
     return replace(task, state="RUNNING", attempts=task.attempts or 1)
 
 
-def _unwrap(task: Task, outcome: Complete | Failure | Release) -> Any:
+def _unwrap(task: Task, outcome: Outcome) -> Any:
     if isinstance(outcome, Complete):
         return decode(outcome.result, task.content_type or content_type_of(task.payload))
     raise outcome

@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Context, Failure, Outcome};
 use crate::typed_queue::{TypedQueue, decode};
+use crate::v1;
+
+/// How long a task waits for a worker that knows its kind, before that counts as a failure.
+const UNKNOWN_KIND_WAIT: Duration = Duration::from_secs(3_600);
 
 type Work = Pin<Box<dyn Future<Output = Result<Outcome, Failure>> + Send>>;
 type Handler = Box<dyn Fn(Context) -> Work + Send + Sync>;
 
 /// The handlers of [`Worker::dispatch`](crate::Worker::dispatch). A handler without a kind is its queue's fallback. A
-/// task without a handler fails its attempt, so that a newer worker can take it.
+/// task without a handler is released for an hour, so that a newer worker can take it, and then fails its attempts.
 #[derive(Default)]
 pub struct Router {
     /// By queue, then by kind.
@@ -73,10 +78,24 @@ impl Router {
         let (kinds, kind) = (self.handlers.get(&context.task.queue), &context.task.kind);
         match kinds.and_then(|kinds| kinds.get(kind).or_else(|| kinds.get(""))) {
             Some(handler) => handler(context),
-            None => {
-                let failure = Failure::new(format!("no handler for kind {kind:?}"));
-                Box::pin(async { Err(failure) })
-            }
+            None => Box::pin(std::future::ready(unhandled(&context.task))),
         }
     }
+}
+
+fn unhandled(task: &v1::Task) -> Result<Outcome, Failure> {
+    let message = format!("no handler for kind {:?}", task.kind);
+    let due = UNIX_EPOCH + Duration::from_millis(task.created_ms.max(task.not_before_ms));
+    let waited = host::wall_time().duration_since(due).unwrap_or_default();
+    if waited >= UNKNOWN_KIND_WAIT {
+        return Err(Failure::new(message));
+    }
+    tracing::warn!(
+        id = task.id,
+        queue = task.queue,
+        "{message}; the task waits for another worker"
+    );
+    Ok(Outcome::Release(
+        (waited / 10).clamp(Duration::from_secs(1), Duration::from_secs(60)),
+    ))
 }

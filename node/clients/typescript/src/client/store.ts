@@ -6,8 +6,8 @@ import { WRITE_WAIT_MS_MAX } from "../protocol/v1.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
 import { RenewedLock, type Lock } from "./lock.js";
-import { RecordCalls } from "./records.js";
 import type { AcquireOptions, Lease } from "./transaction.js";
+import { WorkflowCalls } from "./workflows.js";
 
 /** The store's default lease duration. */
 const LEASE_MS = 30_000;
@@ -22,7 +22,7 @@ export interface LockOptions extends AcquireOptions, CallOptions {
  *
  * Omitted options come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so on.
  */
-export class Store extends RecordCalls {
+export class Store extends WorkflowCalls {
   /**
    * Runs `work` while holding a lock, which is a lease on the record `key`, and returns its result.
    *

@@ -38,6 +38,7 @@ export const LIST_LABELS_BYTES_MAX = 128;
 export const LIST_KIND_BYTES_MAX = 128;
 export const LIST_GROUP_BYTES_MAX = 128;
 export const LIST_ERROR_BYTES_MAX = 256;
+export const GET_WORKFLOW_PAGE_SIZE_MAX = 1000;
 export const LIST_QUEUES_PREFIX_BYTES_MAX = 63;
 export const LIST_QUEUES_PAGE_SIZE_MAX = 1000;
 export const PUT_RECORD_VALUE_BYTES_MAX = 1048576;
@@ -56,6 +57,8 @@ export const QUEUE_RULES_STARTS_MAX = 1000000;
 export const QUEUE_RULES_STARTS_PER_MS_MAX = 86400000;
 export const QUEUE_RULES_KEEP_MS_MAX = 7776000000;
 export const QUEUE_RULES_KEEP_TASKS_MAX = 1000000;
+export const QUEUE_RULES_GROUP_STARTS_MAX = 1000000;
+export const QUEUE_RULES_GROUP_STARTS_PER_MS_MAX = 86400000;
 export const LIST_NAMESPACES_PAGE_SIZE_MAX = 1000;
 export const GET_RECORDS_KEYS_MAX = 1000;
 export const LIST_RECORDS_PREFIX_BYTES_MAX = 512;
@@ -267,6 +270,8 @@ export interface NewTask {
    * means never.
    */
   startByMs: number;
+  /** Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried. */
+  needsSuccess: boolean;
   /** Trace context: the W3C traceparent header. */
   traceparent: string;
   /** Trace context: the W3C tracestate header. */
@@ -290,6 +295,7 @@ export interface NewTaskJson {
   labels?: string[];
   run_ms_max?: number;
   start_by_ms?: number;
+  needs_success?: boolean;
   traceparent?: string;
   tracestate?: string;
 }
@@ -312,6 +318,7 @@ export function decodeNewTask(json: NewTaskJson): NewTask {
     labels: json.labels ?? [],
     runMsMax: json.run_ms_max ?? 0,
     startByMs: json.start_by_ms ?? 0,
+    needsSuccess: json.needs_success ?? false,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -334,6 +341,7 @@ export const NEW_TASK_FIELDS = {
   labels: "labels",
   runMsMax: "run_ms_max",
   startByMs: "start_by_ms",
+  needsSuccess: "needs_success",
   traceparent: "traceparent",
   tracestate: "tracestate",
 };
@@ -417,6 +425,13 @@ export interface QueueRules {
    * rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
    */
   maxBytes: number;
+  /**
+   * Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window.
+   * At most 1,000,000.
+   */
+  groupStartsMax: number;
+  /** Period of the rate limit per group. Defaults to 1 second. At most 1 day. */
+  groupStartsPerMs: number;
 }
 
 export interface QueueRulesJson {
@@ -433,6 +448,8 @@ export interface QueueRulesJson {
   ordered?: boolean;
   max_length?: number;
   max_bytes?: number;
+  group_starts_max?: number;
+  group_starts_per_ms?: number;
 }
 
 export function decodeQueueRules(json: QueueRulesJson): QueueRules {
@@ -450,6 +467,8 @@ export function decodeQueueRules(json: QueueRulesJson): QueueRules {
     ordered: json.ordered ?? false,
     maxLength: json.max_length ?? 0,
     maxBytes: json.max_bytes ?? 0,
+    groupStartsMax: json.group_starts_max ?? 0,
+    groupStartsPerMs: json.group_starts_per_ms ?? 0,
   };
 }
 
@@ -467,6 +486,8 @@ export const QUEUE_RULES_FIELDS = {
   ordered: "ordered",
   maxLength: "max_length",
   maxBytes: "max_bytes",
+  groupStartsMax: "group_starts_max",
+  groupStartsPerMs: "group_starts_per_ms",
 };
 
 export interface QueueSample {
@@ -713,6 +734,8 @@ export interface Task {
    * means never.
    */
   startByMs: number;
+  /** Whether the task runs only if all its children complete. */
+  needsSuccess: boolean;
   traceparent: string;
   tracestate: string;
 }
@@ -750,6 +773,7 @@ export interface TaskJson {
   labels?: string[];
   run_ms_max?: number;
   start_by_ms?: number;
+  needs_success?: boolean;
   traceparent?: string;
   tracestate?: string;
 }
@@ -788,6 +812,7 @@ export function decodeTask(json: TaskJson): Task {
     labels: json.labels ?? [],
     runMsMax: json.run_ms_max ?? 0,
     startByMs: json.start_by_ms ?? 0,
+    needsSuccess: json.needs_success ?? false,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -836,4 +861,5 @@ export type Wait =
   | "GROUP_LIMIT"
   | "RATE"
   | "TURN"
-  | "CAPACITY";
+  | "CAPACITY"
+  | "GROUP_RATE";

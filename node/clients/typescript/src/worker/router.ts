@@ -1,7 +1,10 @@
-import { Failure } from "../outcome.js";
+import { unixMs } from "../clock.js";
+import type { Logger } from "../logger.js";
+import { Failure, Release } from "../outcome.js";
 import { CLAIM_QUEUES_MAX } from "../protocol/v1.js";
 import { defaultsOf, hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
 import { withJson } from "../protocol/codec.js";
+import type { Task } from "../task.js";
 import type { Handler, Middleware } from "./handler.js";
 
 /** Finds a task's handler by its queue and kind. */
@@ -9,7 +12,10 @@ export class Router {
   /** The fallback of a queue has the kind "". */
   readonly #queues = new Map<string, { weight?: number; byKind: Map<string, Handler> }>();
 
-  constructor(private readonly middleware?: Middleware) {}
+  constructor(
+    private readonly middleware?: Middleware,
+    private readonly logger?: Logger,
+  ) {}
 
   add(queue: QueueRef, handler: Handler, weight?: number): void {
     const [name, kind] = [nameOf(queue), defaultsOf(queue).kind ?? ""];
@@ -36,13 +42,19 @@ export class Router {
   /** Runs a task's handler inside the middleware. */
   readonly dispatch: Handler = (task, context) => {
     const byKind = this.#queues.get(task.queue)?.byKind;
-    const handler = byKind?.get(task.kind) ?? byKind?.get("") ?? unhandled;
+    const handler = byKind?.get(task.kind) ?? byKind?.get("") ?? (() => unhandled(task, this.logger));
     const { middleware } = this;
     return middleware ? middleware(task, async () => await handler(task, context), context) : handler(task, context);
   };
 }
 
-/** The task is retried, since a newer worker may know its kind. */
-const unhandled: Handler = ({ kind }) => {
-  throw new Failure(`no handler for kind ${JSON.stringify(kind)}`);
-};
+/** How long a task waits for a worker that knows its kind, before that counts as a failure. */
+const UNKNOWN_KIND_MS = 3_600_000;
+
+function unhandled({ id, kind, createdMs, notBeforeMs }: Task, logger?: Logger): never {
+  const message = `no handler for kind ${JSON.stringify(kind)}`;
+  const waitedMs = unixMs() - Math.max(createdMs, notBeforeMs);
+  if (waitedMs >= UNKNOWN_KIND_MS) throw new Failure(message);
+  logger?.warn(`${message}; task ${id} waits for another worker`);
+  throw new Release({ delayMs: Math.round(Math.min(Math.max(waitedMs / 10, 1_000), 60_000)) });
+}

@@ -37,7 +37,7 @@ export class Worker {
     const { concurrency = 10, leaseMs = 0, graceMs = 25_000, blockedMaxMs = 300_000, name = defaultName() } = options;
     const { read } = new TextEncoder().encodeInto(name, new Uint8Array(CLAIM_WORKER_BYTES_MAX));
     this.#store = store;
-    this.router = new Router(options.middleware);
+    this.router = new Router(options.middleware, store.transport.logger);
     this.#options = {
       concurrency: Math.floor(within("concurrency", concurrency, 1, 1_000_000)),
       leaseMs: Math.round(within("leaseMs", leaseMs, 0, CLAIM_LEASE_MS_MAX)),

@@ -150,6 +150,7 @@ impl Store {
     /// Removes every trace of these tasks, as retention does.
     pub async fn delete(&self, ids: impl IntoIterator<Item = String>) {
         let request = v1::ActRequest {
+            workflow: String::new(),
             namespace: NAMESPACE.into(),
             ids: ids.into_iter().collect(),
             action: v1::Action::Delete.into(),

@@ -35,16 +35,19 @@ function usage(used, limit, format) {
  */
 export function queueSettings(rules, stats) {
   const { max_length, max_bytes, running_max, group_running_max, starts_max, starts_per_ms, ordered, ...rest } = rules;
-  const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...unknown } = rest;
+  const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...others } = rest;
+  const { group_starts_max, group_starts_per_ms, ...unknown } = others;
   /** @type {(value: number, format: (value: number) => string, fallback: string) => Content} */
   const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
-  const rateLimit = (/** @type {number} */ count) => `${number(count)} per ${duration(starts_per_ms || 1_000)}`;
+  /** @type {(periodMs: number) => (count: number) => string} */
+  const rateLimit = (periodMs) => (count) => `${number(count)} per ${duration(periodMs || 1_000)}`;
   return details([
     ["Max length", usage(countOf(stats, ...UNFINISHED), max_length, number)],
     ["Max bytes", usage(stats.unfinished_bytes, max_bytes, byteSize)],
     ["Concurrency limit", setting(running_max, number, "Unlimited")],
     ["Group concurrency", setting(group_running_max, number, "Unlimited")],
-    ["Rate limit", setting(starts_max, rateLimit, "Unlimited")],
+    ["Rate limit", setting(starts_max, rateLimit(starts_per_ms), "Unlimited")],
+    ["Group rate limit", setting(group_starts_max, rateLimit(group_starts_per_ms), "Unlimited")],
     ["FIFO groups", ordered ? "On" : muted("Off")],
     ["Max attempts", setting(attempts_max, number, "Default (40)")],
     ["Max lease expirations", setting(crashes_max, number, `Default (${number(Math.max(5, attempts_max || 40))})`)],

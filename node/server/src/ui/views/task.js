@@ -19,6 +19,7 @@ import { byId, h } from "../dom.js";
 import { attempts, byteSize, duration, fieldLabel, fromBase64, number } from "../format.js";
 import { refresh } from "../live.js";
 import { UNFINISHED } from "../states.js";
+import { workflowSection } from "../task/workflow.js";
 import { resource } from "../urls.js";
 
 /** @typedef {Record<string, { description?: string }>} Schema */
@@ -40,6 +41,7 @@ const WAIT_REASONS = {
   GROUP_LIMIT: "Waiting: its group is at its concurrency limit.",
   RATE: "Waiting: the queue is at its rate limit.",
   CAPACITY: "Waiting: the namespace is full, and has no space for another lease.",
+  GROUP_RATE: "Waiting: its group is at its rate limit.",
   TURN: "Waiting behind other tasks in the queue.",
 };
 
@@ -57,7 +59,10 @@ function explainState(task) {
     ],
     COMPLETED: () => "Finished successfully.",
     DISCARDED: () => "In the dead-letter state (DISCARDED). It runs again only if you retry it.",
-    CANCELLED: () => "It runs again only if you retry it.",
+    CANCELLED: () =>
+      task.needs_success && task.children_failed > 0
+        ? "An earlier step did not complete. Retry that step, or the workflow."
+        : "It runs again only if you retry it.",
   };
   return explanations[task.state]?.();
 }
@@ -168,6 +173,7 @@ export function taskView({ segments: [namespace, id] }) {
   /** @type {Task | undefined} */
   let task;
   let version = "";
+  const workflow = workflowSection(namespace, id);
 
   /** @type {(action: (typeof TASK_ACTIONS)[number]) => Content} */
   function actionButton([label, verb, states]) {
@@ -176,14 +182,17 @@ export function taskView({ segments: [namespace, id] }) {
       byId("title").focus();
       refresh();
     };
-    return task && states.includes(task.state) && button(label, run, verb === "run" && "primary");
+    const isHeld = verb === "run" && task?.needs_success && task.children + task.children_failed > 0;
+    return task && states.includes(task.state) && !isHeld && button(label, run, verb === "run" && "primary");
   }
 
   return {
     title: id,
     async load() {
       // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
-      const current = JSON.stringify(await get(route));
+      const basic = await get(route);
+      await workflow.load(basic);
+      const current = JSON.stringify(basic);
       if (current === version) return;
       taskSchema ??= await loadTaskSchema();
       task = await get(route, { view: "FULL" });
@@ -193,6 +202,7 @@ export function taskView({ segments: [namespace, id] }) {
       breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
       heading(id, task && stateBadge(task.state), TASK_ACTIONS.map(actionButton)),
       task && taskBody(task),
+      workflow.render(),
     ],
   };
 }

@@ -38,6 +38,7 @@ pub struct WriteContext<'a> {
     pub namespace_id: NamespaceId,
     pub held: BTreeSet<&'a Key>,
     pub other_effects: OtherEffects<'a>,
+    pub creates_workflow: bool,
 }
 
 impl<'a> WriteContext<'a> {

@@ -12,7 +12,7 @@ use std::iter;
 
 use crate::commands::length_limits::Growth;
 use crate::commands::{
-    Condition, CreatePlan, CreateRequest, EffectError, EffectTarget, Extend, HeldLease,
+    Condition, CreatePlan, CreateRequest, Effect, EffectError, EffectTarget, Extend, HeldLease,
     PlannedEffect, Settle, TargetQueue, Write, WriteContext, WriteForecast, WriteResult, write_id,
 };
 use crate::data::{Demand, Footprint, OtherEffects, State, Tier};
@@ -164,6 +164,10 @@ impl State {
             namespace_id: known.unwrap_or_else(|| self.next_namespace()),
             held: BTreeSet::new(),
             other_effects: OtherEffects::default(),
+            creates_workflow: write
+                .effects
+                .iter()
+                .any(|it| matches!(it, Effect::CreateTask(create) if create.new.needs_success())),
         };
         for effect in &write.effects {
             if let EffectTarget::HeldTask { id, finishes } = effect.rule().target() {

@@ -30,6 +30,7 @@ impl Write {
             Effect::Put(put) if put.value.len() > VALUE_BYTES_MAX_AT_FIRST => {
                 Feature::LargeRecords.level()
             }
+            Effect::CreateTask(create) => effect.level().max(create.new.level()),
             effect => effect.level(),
         });
         levels.max().unwrap_or(Feature::Records.level())

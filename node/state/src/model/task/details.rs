@@ -16,6 +16,8 @@ pub struct Details {
     pub(crate) run_ms_max: u64,
     /// The expiration, or `NONE`.
     pub(crate) start_by_ms: WallTime,
+    /// The task runs only if all its children complete.
+    pub needs_success: bool,
     carried: Carried,
 }
 
@@ -26,6 +28,7 @@ impl Details {
             labels: task.labels.iter().map(|label| label[..].into()).collect(),
             run_ms_max: task.run_ms_max,
             start_by_ms: WallTime(task.start_by_ms),
+            needs_success: task.needs_success,
             carried,
         };
         (details != Details::default()).then(|| Box::new(details))
@@ -37,12 +40,14 @@ impl Details {
             labels,
             run_ms_max,
             start_by_ms,
+            needs_success,
             carried: _,
         } = self;
         let message = v1::NewTask {
             labels: labels.iter().map(|label| label.to_string()).collect(),
             run_ms_max: *run_ms_max,
             start_by_ms: start_by_ms.0,
+            needs_success: *needs_success,
             ..v1::NewTask::default()
         };
         message.encode_to_vec()
@@ -88,8 +93,10 @@ impl DetailsRow {
             labels,
             run_ms_max,
             start_by_ms,
+            needs_success,
             carried,
         } = &self.details;
+        task.needs_success = *needs_success;
         task.labels = labels.iter().map(|label| label.to_string()).collect();
         (task.run_ms_max, task.start_by_ms) = (*run_ms_max, start_by_ms.0);
         task.progress = self.progress.to_string();

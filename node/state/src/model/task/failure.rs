@@ -14,6 +14,8 @@ pub(crate) const TIMED_OUT: &str = "\0ran too long";
 
 pub(crate) const LEASE_EXPIRED: &str = "\0lease expired";
 pub(crate) const PAYLOAD_LOST: &str = "\0payload lost";
+/// The id of the step that failed follows, unless that was deleted.
+pub(crate) const STOPPED: &str = "\0stopped ";
 const TOO_MANY_EXPIRATIONS: &str = "\0leases ran out ";
 
 /// The error of a task that was discarded after too many lease expirations.
@@ -32,6 +34,10 @@ pub(crate) fn message(error: &str) -> Cow<'_, str> {
         TIMED_OUT => "the attempt timed out".into(),
         LEASE_EXPIRED => "the lease expired".into(),
         PAYLOAD_LOST => "the payload was lost: it is damaged on the disk of every member".into(),
+        STOPPED => "the workflow stopped: an earlier step was deleted".into(),
+        error if let Some(step) = error.strip_prefix(STOPPED) => {
+            format!("the workflow stopped: step {step} did not complete").into()
+        }
         error => match error.strip_prefix(TOO_MANY_EXPIRATIONS) {
             Some(leases) => format!("abandoned: {leases} leases ran out").into(),
             None => error.into(),

@@ -8,7 +8,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use taskstore_proto::v1;
 
-use crate::model::{Carried, Details, Name, TaskId, carried, payload_hash};
+use crate::model::{Carried, Details, Feature, Level, Name, TaskId, carried, payload_hash};
 use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -100,6 +100,21 @@ impl Creation {
             task,
             options,
             message: Some(message),
+        }
+    }
+
+    pub fn needs_success(&self) -> bool {
+        self.options
+            .details
+            .as_ref()
+            .is_some_and(|it| it.needs_success)
+    }
+
+    /// The feature level that its options require, beyond that of its command.
+    pub fn level(&self) -> Level {
+        match self.needs_success() {
+            true => Feature::Workflows.level(),
+            false => Level::FIRST,
         }
     }
 

@@ -6,6 +6,7 @@ mod floods;
 mod rejections;
 mod survey;
 mod workers;
+mod workflows;
 
 use taskstore_proto::v1;
 

@@ -85,6 +85,9 @@ impl Model {
             queue.starts.push(self.delay);
         }
         if !task.group.is_empty() {
+            if queue.settings.group_starts_max > 0 {
+                queue.group_starts.push((task.group.clone(), self.delay));
+            }
             queue
                 .turns
                 .insert(task.group.clone(), (self.command, position + 1));
@@ -116,7 +119,10 @@ impl Model {
         if is_paused || is_reached(recent.count() as u64, settings.starts_max) {
             return Vec::new();
         }
-        let next_of = |group| self.next_of(name, group).filter(|task| self.may_run(task));
+        let next_of = |group| {
+            self.next_of(name, group)
+                .filter(|task| self.may_run(task) && !self.is_throttled(task))
+        };
         let groups = queue.turns.iter();
         let groups = groups.filter_map(|(group, turn)| Some((next_of(group)?, turn)));
         let grouped = groups.min_by_key(|(task, turn)| (task.priority, *turn));
@@ -147,6 +153,17 @@ impl Model {
             .into_iter()
             .chain(at_once)
             .min_by_key(|task| task.position())
+    }
+
+    pub(super) fn is_throttled(&self, task: &Task) -> bool {
+        let queue = self.queue(&task.queue);
+        let is_recent = |(group, at): &&(String, u64)| {
+            *group == task.group && at + queue.settings.group_starts_per_ms > self.delay
+        };
+        is_reached(
+            queue.group_starts.iter().filter(is_recent).count() as u64,
+            queue.settings.group_starts_max,
+        )
     }
 
     /// Whether the concurrency limits of its queue and its group let the task run.

@@ -55,6 +55,7 @@ pub enum Step {
         next: Featured,
     },
     Act(u8, Action),
+    ActOnWorkflow(u8, Action),
     Configure(u8, QueueRules),
     Pause(u8, bool),
     Wait {
@@ -86,6 +87,7 @@ pub struct Featured {
     group: &'static str,
     key: Option<(bool, bool)>,
     parent: Parent,
+    needs_success: bool,
     timeout_ms: u64,
     expires_in_ms: Option<i64>,
 }
@@ -94,6 +96,7 @@ pub struct Featured {
 enum Parent {
     None,
     FirstOfBatch,
+    Previous,
     Task(u8),
 }
 
@@ -157,24 +160,33 @@ fn featured() -> impl Strategy<Value = Featured> {
     let parent = prop_oneof![
         8 => Just(Parent::None),
         2 => Just(Parent::FirstOfBatch),
+        5 => Just(Parent::Previous),
         1 => (0..IDS).prop_map(Parent::Task),
     ];
     (
         (0..IDS, select(&[1, 1, 1, 0]), select(&[0, 0, 0, 900])),
         select(&["", "g", "g", "g", "h"]),
         prop::option::weighted(0.2, any::<(bool, bool)>()),
-        parent,
+        (parent, prop::bool::weighted(0.6)),
         select(&[0, 0, 0, 600, 1_800]),
         prop::option::weighted(0.25, select(&[-1, 0, 1_000, 4_000])),
     )
         .prop_map(
-            |((id, priority, delay_ms), group, key, parent, timeout_ms, expires_in_ms)| Featured {
+            |(
+                (id, priority, delay_ms),
+                group,
+                key,
+                (parent, needs_success),
+                timeout_ms,
+                expires_in_ms,
+            )| Featured {
                 id,
                 priority,
                 delay_ms,
                 group,
                 key,
                 parent,
+                needs_success,
                 timeout_ms,
                 expires_in_ms,
             },
@@ -186,23 +198,34 @@ pub fn settings() -> impl Strategy<Value = QueueRules> {
     let concurrency = (select(&[0, 0, 0, 1, 2]), select(&[0, 0, 1, 2]));
     let rate = (select(&[0, 0, 0, 1, 3]), select(&[1_000, 4_000]));
     let length = (select(&[0, 0, 0, 2, 4]), select(&[0, 0, 0, 0, 2, 7]));
-    (concurrency, rate, length, prop::bool::weighted(0.6)).prop_map(
-        |(
-            (running_max, group_running_max),
-            (starts_max, starts_per_ms),
-            (max_length, max_bytes),
-            ordered,
-        )| QueueRules {
-            running_max,
-            group_running_max,
-            starts_max,
-            starts_per_ms,
-            max_length,
-            max_bytes,
-            ordered,
-            ..QueueRules::default()
-        },
+    let group_rate = (select(&[0, 0, 1, 2]), select(&[1_000, 4_000]));
+    (
+        concurrency,
+        rate,
+        group_rate,
+        length,
+        prop::bool::weighted(0.6),
     )
+        .prop_map(
+            |(
+                (running_max, group_running_max),
+                (starts_max, starts_per_ms),
+                (group_starts_max, group_starts_per_ms),
+                (max_length, max_bytes),
+                ordered,
+            )| QueueRules {
+                running_max,
+                group_running_max,
+                starts_max,
+                starts_per_ms,
+                group_starts_max,
+                group_starts_per_ms,
+                max_length,
+                max_bytes,
+                ordered,
+                ..QueueRules::default()
+            },
+        )
 }
 
 /// Steps that combine all queue features, at the current feature level.
@@ -218,6 +241,8 @@ pub fn featured_step() -> impl Strategy<Value = Step> {
         3 => (worker(), settle_action(), queue(), featured())
             .prop_map(|(lease, action, queue, next)| Step::Chain { lease, action, queue, next }),
         10 => act(),
+        3 => (0..IDS, select(&[Action::Run, Action::Run, Action::Cancel, Action::Delete]))
+            .prop_map(|(id, action)| Step::ActOnWorkflow(id, action)),
         2 => (queue(), settings()).prop_map(|(queue, settings)| Step::Configure(queue, settings)),
         1 => (queue(), prop::bool::weighted(0.3)).prop_map(|(queue, paused)| Step::Pause(queue, paused)),
         6 => wait(prop_oneof![15 => 0..2_000u64, 1 => Just(50_000)]),
@@ -283,10 +308,11 @@ impl LeaseOf {
 }
 
 impl Featured {
-    fn creation(&self, first: u8, wall_ms: u64) -> Creation {
+    fn creation(&self, earlier: &[Featured], wall_ms: u64) -> Creation {
         let parent = match self.parent {
             Parent::None => None,
-            Parent::FirstOfBatch => Some(first),
+            Parent::FirstOfBatch => earlier.first().map(|task| task.id),
+            Parent::Previous => earlier.last().map(|task| task.id),
             Parent::Task(number) => Some(number),
         };
         let (unique_running, replace) = self.key.unwrap_or_default();
@@ -309,6 +335,7 @@ impl Featured {
                 .filter(|parent| *parent != self.id)
                 .map(task_id)
                 .unwrap_or_default(),
+            needs_success: self.needs_success,
             run_ms_max: self.timeout_ms,
             start_by_ms: self
                 .expires_in_ms
@@ -377,7 +404,10 @@ impl Step {
                 })
             }
             Step::CreateFeatured { queue, tasks } => {
-                let created = tasks.iter().map(|task| task.creation(tasks[0].id, wall_ms));
+                let created = tasks
+                    .iter()
+                    .enumerate()
+                    .map(|(at, task)| task.creation(&tasks[..at], wall_ms));
                 let (queue, tasks) = (queue_name(queue), created.collect());
                 Command::CreateTasks(CreateTasks {
                     namespace,
@@ -418,7 +448,7 @@ impl Step {
                 if id.to_string() == task_id(next.id) {
                     next.id = (next.id + 1) % IDS;
                 }
-                let (queue, new) = (queue_name(queue), next.creation(0, wall_ms));
+                let (queue, new) = (queue_name(queue), next.creation(&[], wall_ms));
                 let effects = vec![
                     Effect::Settle(SettleTask { id, token, action }),
                     Effect::CreateTask(CreateEffect { queue, new }),
@@ -428,6 +458,14 @@ impl Step {
             }
             Step::Act(number, action) => {
                 let target = Target::Ids(vec![id(&task_id(number))]);
+                Command::Act(TaskAction {
+                    namespace,
+                    target,
+                    action,
+                })
+            }
+            Step::ActOnWorkflow(number, action) => {
+                let target = Target::Workflow(id(&task_id(number)));
                 Command::Act(TaskAction {
                     namespace,
                     target,

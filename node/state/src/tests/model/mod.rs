@@ -12,6 +12,7 @@ mod properties;
 mod settle;
 mod split;
 mod time;
+mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -40,6 +41,11 @@ struct Task {
     /// Empty for none.
     group: String,
     parent: Option<u64>,
+    needs_success: bool,
+    /// Cancelled because a child did not complete.
+    is_stopped: bool,
+    /// Whether a child was deleted without having completed.
+    has_lost_child: bool,
     /// 0 for none, as is `start_by`.
     timeout_ms: u64,
     start_by: u64,
@@ -82,6 +88,7 @@ struct Queue {
     paused: bool,
     /// The delay times of recent claims, for the rate limit.
     starts: Vec<u64>,
+    group_starts: Vec<(String, u64)>,
     /// When each group with unfinished tasks was created or last served: the command, and the position in its claim.
     turns: BTreeMap<String, (u64, usize)>,
 }
@@ -188,6 +195,11 @@ impl Model {
                 let acted = ids.iter().map(|id| self.act(&id.to_string(), *action));
                 Expected::States(acted.collect())
             }
+            Command::Act(TaskAction {
+                target: Target::Workflow(id),
+                action,
+                ..
+            }) => Expected::Done(self.act_on_workflow(&id.to_string(), *action)),
             Command::Write(write) => Expected::Done(self.settle_and_create(at, write)),
             Command::ConfigureQueue(set) => Expected::Done(self.configure(set)),
             Command::SetLevel(level) => {
@@ -250,7 +262,9 @@ impl Model {
 
     /// Releases parents whose children have finished, and gives exactly the groups with unfinished tasks a turn.
     fn propagate(&mut self) {
-        for at in 0..self.tasks.len() {
+        // Children come after their parents.
+        for at in (0..self.tasks.len()).rev() {
+            self.stop_or_resume(at);
             if self.tasks[at].state == Pending && self.children(self.tasks[at].seq) == 0 {
                 let mut task = self.tasks[at].clone();
                 task.released_in = self.command;
@@ -300,13 +314,16 @@ impl Model {
         let is_redrive = action == Action::Run && task.is_dead();
         match (action, task.state) {
             (Action::Delete, state) => {
-                self.tasks.remove(at);
+                self.remove(at);
                 self.propagate();
                 return Ok(state);
             }
             (_, Completed) => return Err(Reason::WrongState),
             (Action::Cancel, Discarded | Cancelled) | (Action::Run, Running | Available) => {}
             (Action::Cancel, _) => (task.state, task.until) = (Cancelled, self.wall),
+            (Action::Run, Discarded | Cancelled | Pending) if self.is_held(&task) => {
+                return Err(Reason::WrongState);
+            }
             (Action::Run, _) if !task.has_payload => return Err(Reason::PayloadGone),
             (Action::Run, _) => self.retry_after(&mut task, 0),
         }
@@ -339,7 +356,14 @@ impl Model {
             {
                 return Err(Reason::QueueInUse);
             }
-            SettingsChange::Settings(new) => queue.settings = new.0,
+            SettingsChange::Settings(new) => {
+                let period =
+                    |it: QueueRules| (it.group_starts_max > 0).then_some(it.group_starts_per_ms);
+                if period(queue.settings) != period(new.0) {
+                    queue.group_starts.clear();
+                }
+                queue.settings = new.0;
+            }
         }
         if queue.settings.starts_max == 0 {
             queue.starts.clear();

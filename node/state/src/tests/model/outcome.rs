@@ -46,7 +46,7 @@ fn reason(rejection: Rejection) -> Reason {
         Rejection::QueueInUse { .. } => Reason::QueueInUse,
         Rejection::ParentStarted { .. } => Reason::ParentStarted,
         Rejection::AlreadyEnded { .. } => Reason::Dead,
-        Rejection::WrongState { .. } => Reason::WrongState,
+        Rejection::WrongState { .. } | Rejection::NeedsSuccess { .. } => Reason::WrongState,
         Rejection::PayloadGone { .. } => Reason::PayloadGone,
         other => panic!("no history is rejected with {other:?}"),
     }
@@ -77,6 +77,8 @@ impl From<Outcome> for Expected {
                     .map(|result| Ok(result.map_err(reason)?.state));
                 Expected::States(states.collect())
             }
+            Outcome::ActedOnAll { .. } => Expected::Done(Ok(())),
+            Outcome::ActRejected(rejection) => Expected::Done(Err(reason(rejection))),
             Outcome::Extended(result) => Expected::Extended(result.map_err(reason)),
             Outcome::Written(result) => Expected::Done(
                 result

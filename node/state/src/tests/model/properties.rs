@@ -267,7 +267,9 @@ fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) 
                         == 0
             };
             let is_fifo = model.queue(queue).settings.ordered && !task.group.is_empty();
-            task.queue == queue && task.state == TaskState::Available && (!is_fifo || is_free())
+            task.queue == queue
+                && task.state == TaskState::Available
+                && (!is_fifo || is_free() && !model.is_throttled(task))
         };
         prop_assert_eq!(
             stats.oldest_available_ms > 0,

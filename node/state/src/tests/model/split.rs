@@ -204,6 +204,7 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         Row::Task(row) => has_queue(row.queue),
         Row::Settings(row) => has_queue(row.queue),
         Row::Turn(row) => has_queue(row.queue),
+        Row::GroupWindow(row) => has_queue(row.queue),
         Row::Key(row) => has_task(row.seq),
         Row::Links(row) => has_task(row.seq),
         Row::Parent(row) => has_task(row.seq),

@@ -115,26 +115,29 @@ impl Model {
 
     fn delete_old(&mut self) {
         let (limits, wall) = (self.limits, self.wall);
+        self.remove_all(|task| {
+            task.is_dead() && task.has_payload && task.until + limits.discarded_age_ms_max <= wall
+        });
         let all = self.tasks.clone();
         // A result is kept for as long as its parent may read it.
         let is_awaited = |task: &Task| {
-            let is_parent = |other: &Task| Some(other.seq) == task.parent && other.is_unfinished();
-            task.state == Completed && all.iter().any(is_parent)
+            let awaits =
+                |other: &Task| other.is_unfinished() || other.needs_success && other.has_payload;
+            task.state == Completed
+                && all
+                    .iter()
+                    .any(|other| Some(other.seq) == task.parent && awaits(other))
         };
         let is_history = |task: &Task| !task.has_payload && !is_awaited(task);
-        self.tasks
-            .retain(|task| match task.is_dead() && task.has_payload {
-                true => task.until + limits.discarded_age_ms_max > wall,
-                false => !is_history(task) || task.until + limits.finished_age_ms_max > wall,
-            });
+        self.remove_all(|task| is_history(task) && task.until + limits.finished_age_ms_max <= wall);
         let mut history = self.tasks.clone();
         history.retain(is_history);
-        self.tasks.retain(|task| {
+        self.remove_all(|task| {
             let is_newer = |other: &&Task| {
                 other.queue == task.queue && (other.until, other.seq) > (task.until, task.seq)
             };
             let newer = history.iter().filter(is_newer).count() as u64;
-            !is_history(task) || newer < limits.finished_rows_max
+            is_history(task) && newer >= limits.finished_rows_max
         });
     }
 }

@@ -21,6 +21,7 @@ from .records import Record, RecordOperations
 from .schedules import ScheduleOperations
 from .tasks import TaskOperations
 from .watch import Watch
+from .workflows import WorkflowOperations
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
@@ -38,7 +39,13 @@ LOCK_SECONDS = 30.0
 
 
 class _Client(
-    TaskOperations, QueueOperations, NamespaceOperations, ScheduleOperations, RecordOperations, Generic[L]
+    TaskOperations,
+    QueueOperations,
+    NamespaceOperations,
+    ScheduleOperations,
+    RecordOperations,
+    WorkflowOperations,
+    Generic[L],
 ):
     _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
 

@@ -335,7 +335,9 @@ class TaskOperations(BaseClient):
 def _filter_fields(filters: TaskFilter) -> dict[str, object]:
     """Return only the given fields, because older stores reject unknown ones."""
     fields: dict[str, Any] = dict(filters)
-    _reject_empty({name: value for name, value in fields.items() if name in {"group", "error", "fingerprint"}})
+    _reject_empty(
+        {name: value for name, value in fields.items() if name in {"group", "error", "fingerprint"}}
+    )
     for name, field in ("after", "since_ms"), ("before", "before_ms"):
         if name in fields:
             fields[field] = _past_ms(fields.pop(name))

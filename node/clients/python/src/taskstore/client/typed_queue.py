@@ -4,30 +4,48 @@ from __future__ import annotations
 
 import inspect
 import uuid
-from typing import TYPE_CHECKING, Any, Generic, overload
+from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
 from taskstore.protocol.wire import content_type_of, decode, encode
 from taskstore.task import NewTask, Payload
 
 from . import outbox
+from .tasks import TaskOperations
+from .workflows import Steps
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from typing_extensions import Unpack
+    from typing_extensions import TypeVar, Unpack
 
-    from taskstore.task import Created, ScheduleOptions, TaskOptions
+    from taskstore.protocol.wire import Seconds
+    from taskstore.task import Created, ScheduleOptions, Task, TaskOptions
+    from taskstore.transport.retry import Flow
 
+    from .schedules import Schedule
     from .store import AsyncStore, Store
 
+    Result = TypeVar("Result", default=Any)
+else:
+    from typing import TypeVar
 
-class TypedQueue(Generic[Payload]):
+    Result = TypeVar("Result")  # A default needs Python 3.13.
+
+
+class TypedQueue(Generic[Payload, Result]):
     """A queue name with a payload type and default task options, shared by producers and workers.
 
     `dump` converts a payload to a JSON value or bytes. `parse` converts it back, and raises if it is invalid.
     It runs before the handler, and on each new payload after a JSON round trip. A worker with `processes`
-    needs it to be picklable.
+    needs it to be picklable. `dump_result` and `parse_result` do the same for results, except that a pydantic
+    model needs no `dump_result`.
     """
+
+    if not TYPE_CHECKING:
+
+        def __class_getitem__(cls, types: object) -> object:
+            """Default the result type to `Any`."""
+            return super().__class_getitem__(types if isinstance(types, tuple) else (types, Any))
 
     def __init__(
         self,
@@ -35,12 +53,16 @@ class TypedQueue(Generic[Payload]):
         *,
         parse: Callable[[Any], Payload] | None = None,
         dump: Callable[[Payload], object] | None = None,
+        parse_result: Callable[[Any], Result] | None = None,
+        dump_result: Callable[[Result], object] | None = None,
         **defaults: Unpack[ScheduleOptions],
     ) -> None:
         self.name = name
         self.parse = parse
         self.defaults = defaults
+        self.dump_result = dump_result
         self._dump = dump
+        self._parse_result: Callable[[Any], Result] = parse_result or _unchanged
 
     def task(self, payload: Payload, **options: Unpack[TaskOptions]) -> NewTask:
         """Return a new task, for `create_many` or a transaction."""
@@ -57,6 +79,43 @@ class TypedQueue(Generic[Payload]):
         """Create a task. The options override the queue's defaults."""
         value, merged = self._prepare(payload, options)
         return store.create(self.name, value, **merged)
+
+    def step(self, payload: Payload, *, always: bool = False, **options: Unpack[TaskOptions]) -> Steps:
+        """Return a step of a workflow. With `always`, it runs even if the steps before it fail."""
+        return Steps.of(self.name, self.task(payload, **options), always=always)
+
+    def result_of(self, task: Task) -> Result:
+        """Return the result of a completed task, such as one from `children`."""
+        return self._parse_result(task.result)
+
+    @overload
+    def result(self, store: Store, task_id: str, timeout: Seconds | None = 30) -> Result: ...
+
+    @overload
+    def result(
+        self, store: AsyncStore, task_id: str, timeout: Seconds | None = 30
+    ) -> Coroutine[Any, Any, Result]: ...
+
+    def result(self, store: Any, task_id: str, timeout: Seconds | None = 30) -> Any:
+        """Like `Store.result`, and parse the result."""
+
+        def flow() -> Flow[Result]:
+            return self._parse_result((yield from TaskOperations.result(store, task_id, timeout)))
+
+        return store.run(flow())
+
+    @overload
+    def set_schedule(self, store: Store, name: str, payload: Payload, **options: Any) -> Schedule: ...
+
+    @overload
+    def set_schedule(
+        self, store: AsyncStore, name: str, payload: Payload, **options: Any
+    ) -> Coroutine[Any, Any, Schedule]: ...
+
+    def set_schedule(self, store: Any, name: str, payload: Payload, **options: Any) -> Any:
+        """Like `Store.set_schedule`, with the queue's payload type and default options."""
+        value, merged = self._prepare(payload, cast("TaskOptions", options))
+        return store.set_schedule(name, self.name, value, **merged)
 
     def create_in_outbox(
         self,
@@ -98,3 +157,7 @@ class TypedQueue(Generic[Payload]):
             # Validate what the worker will get: JSON turns tuples into lists, and keys into strings.
             self.parse(decode(encode(value), merged.get("content_type", content_type_of(value))))
         return value, merged
+
+
+def _unchanged(value: Any) -> Any:
+    return value

@@ -60,6 +60,9 @@ class TaskOptions(ScheduleOptions, total=False):
     start_by: datetime | Seconds
     """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
     never."""
+    needs_success: bool
+    """Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
+    retried."""
 
 
 class QueueRules(TypedDict, total=False):
@@ -100,6 +103,11 @@ class QueueRules(TypedDict, total=False):
     max_bytes: int
     """Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
     it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does."""
+    group_starts_max: int
+    """Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
+    window. At most 1,000,000."""
+    group_starts_per: Seconds
+    """Period of the rate limit per group. Defaults to 1 second. At most 1 day."""
 
 
 class QueueStats(TypedDict):
@@ -189,6 +197,8 @@ class TaskFields:
     start_by: datetime | None = None
     """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
     never."""
+    needs_success: bool = False
+    """Whether the task runs only if all its children complete."""
     traceparent: str = ""
     tracestate: str = ""
 
@@ -229,6 +239,7 @@ class TaskFields:
             labels=get("labels", []),
             run_max=get("run_ms_max", 0) / 1_000,
             start_by=moment(get("start_by_ms", 0)),
+            needs_success=get("needs_success", False),
             traceparent=get("traceparent", ""),
             tracestate=get("tracestate", ""),
         )

@@ -73,7 +73,7 @@ def _check_field(field: str, value: object) -> None:
             _check_text(field, label, v1.NEW_TASK_LABELS_BYTES_MAX)
             if not label or "," in label:
                 raise invalid(field, "must not be empty strings or contain commas")
-    elif field not in {"unique_running", "replace"}:
+    elif field not in {"unique_running", "replace", "needs_success"}:
         raise invalid(field, "is not a task option")
     elif not isinstance(value, bool):
         raise invalid(field, "must be true or false")

@@ -46,7 +46,7 @@ def encode(value: object) -> bytes:
 
 
 def encode_result(value: object) -> bytes:
-    """Like `encode`, but also for this package's objects: a handler may return its last call's response."""
+    """Like `encode`, but also for pydantic models, and for the responses of this package's calls."""
     try:
         return encode(value)
     except TypeError:
@@ -57,6 +57,8 @@ def _to_plain(value: Any, *, is_ours: bool) -> object:
     if dataclasses.is_dataclass(value) and type(value).__module__.startswith("taskstore."):
         names = [field.name for field in dataclasses.fields(value) if field.compare]
         return {name: _to_plain(getattr(value, name), is_ours=True) for name in names}
+    if hasattr(type(value), "model_dump"):
+        return value.model_dump(mode="json", by_alias=True)
     if isinstance(value, dict):
         return {key: _to_plain(item, is_ours=is_ours) for key, item in value.items()}
     if isinstance(value, list | tuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlsplit
 
 from taskstore import clock
@@ -39,14 +39,18 @@ class AsyncConnection(asyncio.Protocol):
         url = urlsplit(attempt.member)
         # Certificates rotate, so every connection reloads them.
         ssl_context = settings.ssl_context() if url.scheme == "https" else None
-        opening = asyncio.get_running_loop().create_connection(
+        loop = asyncio.get_running_loop()
+        # A cancelled race leaves its socket to the garbage collector, so one address does not race. uvloop
+        # never does, and rejects the option.
+        races = isinstance(loop, asyncio.BaseEventLoop) and not _is_ip_address(url.hostname or "")
+        options: dict[str, Any] = {"happy_eyeballs_delay": HAPPY_EYEBALLS_SECONDS} if races else {}
+        opening = loop.create_connection(
             cls,
             url.hostname or "",
             url.port or 0,
             ssl=ssl_context,
             server_hostname=(settings.server_name or url.hostname) if ssl_context else None,
-            # A cancelled race leaves its socket to the garbage collector, so one address does not race.
-            happy_eyeballs_delay=None if _is_ip_address(url.hostname or "") else HAPPY_EYEBALLS_SECONDS,
+            **options,
         )
         seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - clock.monotonic())
         try:

@@ -10,6 +10,7 @@ import itertools
 import threading
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from concurrent.futures import Future
+from contextvars import copy_context
 from dataclasses import dataclass
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
@@ -82,7 +83,11 @@ def outcome_of_result(task: Task, result: object) -> Outcome:
 
 
 def run_handler(handler: Handler, task: Task) -> Outcome:
-    """Run a handler and return its outcome."""
+    """Run a handler and return its outcome. The context variables that it sets end with it."""
+    return copy_context().run(_run_handler, handler, task)
+
+
+def _run_handler(handler: Handler, task: Task) -> Outcome:
     try:
         with attempt_span(task):
             result = handler(task)

@@ -1,55 +1,98 @@
-"""Chooses a task's handler by its queue and kind."""
+"""Chooses a task's handler by its queue and kind, and wraps it in conversions and middleware."""
 
 from __future__ import annotations
 
 import inspect
 import json
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, TypeAlias
 
-from taskstore.task import Failure, Task
+from taskstore import clock
+from taskstore.task import Complete, Failure, Release, Task
 from taskstore.v1 import CLAIM_QUEUES_MAX
 
+from .failures import log
+
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Callable
+
+    from taskstore.client.typed_queue import TypedQueue
 
     from .executors import Handler
+
+Middleware: TypeAlias = "Callable[[Task], AbstractContextManager[object]]"
+
+UNKNOWN_KIND_SECONDS = 3_600
+"""How long a task waits for a worker that knows its kind, before that counts as a failure."""
 
 
 class Router:
     """A worker's handlers. The one with an empty kind is its queue's fallback."""
 
-    def __init__(self) -> None:
+    def __init__(self, middleware: Middleware | None = None) -> None:
         self.handlers: dict[tuple[str, str], Handler] = {}
         """By queue and kind."""
+        self._middleware = middleware
 
-    def add(self, queue: str, kind: str, handler: Handler, parse: Callable[[Any], object] | None) -> None:
-        """Add a handler. `parse` converts each payload before the handler gets it."""
-        if (queue, kind) in self.handlers:
-            raise ValueError(f"queue {queue} already has a handler" + (kind and f" for kind {kind}"))
-        if len({queue, *(name for name, _ in self.handlers)}) > CLAIM_QUEUES_MAX:
+    def add(self, queue: TypedQueue, kind: str, handler: Handler) -> None:
+        """Add a handler."""
+        name = queue.name
+        if (name, kind) in self.handlers:
+            raise ValueError(f"queue {name} already has a handler" + (kind and f" for kind {kind}"))
+        if len({name, *(other for other, _ in self.handlers)}) > CLAIM_QUEUES_MAX:
             raise ValueError(f"a worker can serve at most {CLAIM_QUEUES_MAX} queues")
-        if parse:
-            # Unlike a closure, a partial can be pickled for a handler process.
-            call: Callable[..., object] = _call_async if inspect.iscoroutinefunction(handler) else _call
-            handler = partial(call, handler, parse)
-        self.handlers[queue, kind] = handler
+        if queue.parse or queue.dump_result or self._middleware:
+            wrapped = _Wrapped(handler, queue.parse, queue.dump_result, self._middleware or nullcontext)
+            handler = wrapped.call_async if inspect.iscoroutinefunction(handler) else wrapped.call
+        self.handlers[name, kind] = handler
 
     def find(self, task: Task) -> Handler:
-        """Return the task's handler, or one that fails the attempt."""
+        """Return the task's handler, or one that leaves the task to another worker."""
         return self.handlers.get((task.queue, task.kind)) or self.handlers.get((task.queue, ""), _no_handler)
 
 
-def _call(handler: Callable[[Task], Any], parse: Callable[[Any], object], task: Task) -> Any:
-    task.payload = parse(task.payload)
-    return handler(task)
+@dataclass(frozen=True)
+class _Wrapped:
+    """Unlike a closure, this can be pickled for a handler process."""
+
+    handler: Callable[[Task], Any]
+    parse: Callable[[Any], object] | None
+    dump_result: Callable[[Any], object] | None
+    middleware: Middleware
+
+    def call(self, task: Task) -> object:
+        result = None
+        with self.middleware(task):
+            result = self.handler(self._parsed(task))
+        return self._dumped(result)
+
+    async def call_async(self, task: Task) -> object:
+        result = None
+        with self.middleware(task):
+            result = await self.handler(self._parsed(task))
+        return self._dumped(result)
+
+    def _parsed(self, task: Task) -> Task:
+        if self.parse:
+            task.payload = self.parse(task.payload)
+        return task
+
+    def _dumped(self, result: object) -> object:
+        if not self.dump_result or isinstance(result, Complete | BaseException):
+            return result
+        try:
+            return self.dump_result(result)
+        except Exception as error:
+            message = f"the handler succeeded, but its result cannot be serialized: {error!r}"
+            raise Failure(message, discard=True) from error
 
 
-async def _call_async(
-    handler: Callable[[Task], Awaitable[object]], parse: Callable[[Any], object], task: Task
-) -> object:
-    return await _call(handler, parse, task)
-
-
-async def _no_handler(task: Task) -> Failure:
-    return Failure(f"no handler for kind {json.dumps(task.kind, ensure_ascii=False)}")
+async def _no_handler(task: Task) -> Failure | Release:
+    message = f"no handler for kind {json.dumps(task.kind, ensure_ascii=False)}"
+    due = max((when.timestamp() for when in (task.created, task.not_before) if when), default=0)
+    waited = clock.time_ns() / 1e9 - due
+    if waited >= UNKNOWN_KIND_SECONDS:
+        return Failure(message)
+    log.warning("%s; task %s waits for another worker", message, task.id)
+    return Release(min(max(waited / 10, 1), 60))

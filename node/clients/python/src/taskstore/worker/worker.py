@@ -23,7 +23,7 @@ from taskstore.v1 import CLAIM_WORKER_BYTES_MAX
 from .engine import Engine, Options
 from .executors import Handler, ThreadPool, run_on_loop
 from .process_pool import ProcessPool
-from .router import Router
+from .router import Middleware, Router
 from .weights import QueueWeights
 
 if TYPE_CHECKING:
@@ -62,6 +62,8 @@ class Worker:
     lease duration. On shutdown, running tasks have `grace` seconds to finish before they are released.
     `wait` is the long-poll time of a claim, and `name` defaults to `HOST:PID`.
 
+    `middleware` returns a context manager for each attempt, inside which the handler runs.
+
     `SystemExit` also fails the attempt, as does a `Release` after the timeout. The log record of a failure
     has the attributes `queue`, `kind`, `task_id` and `attempt`.
     """
@@ -76,6 +78,7 @@ class Worker:
         wait: Seconds = 10,
         grace: Seconds = 25,
         name: str | None = None,
+        middleware: Middleware | None = None,
     ) -> None:
         self._settings = (store or Store()).settings
         self._processes = processes
@@ -87,7 +90,7 @@ class Worker:
             grace=milliseconds(grace) / 1_000,
             name=worker_name,
         )
-        self._router = Router()
+        self._router = Router(middleware)
         self._engine: Engine | None = None
         self._weights: dict[str, float] = {}
         self._stop: Future[None] = Future()
@@ -114,7 +117,7 @@ class Worker:
             raise ValueError(f"the weight of queue {name} must be greater than 0, but is {weight}")
 
         def add(function: H) -> H:
-            self._router.add(name, routed_kind, function, typed.parse)
+            self._router.add(typed, routed_kind, function)
             self._weights[name] = weight or self._weights.get(name, 1)
             return function
 

@@ -34,10 +34,12 @@ impl EffectRule for CreateEffect {
             ignores_options: false,
             other_effects: &context.other_effects,
         };
+        // A workflow would run without the step.
         let skips_duplicates = context
             .state
             .feature_level()
-            .has(Feature::SkipDuplicateCreates);
+            .has(Feature::SkipDuplicateCreates)
+            && !context.creates_workflow;
         match create.check(context.state) {
             Ok(CreatePlan::Unchanged(other))
                 if other.id != self.new.task.id && skips_duplicates =>

@@ -1,0 +1,208 @@
+package taskstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+var errRecorder = fmt.Errorf("taskstore: a Recorder only creates, completes and reads tasks: %w", errors.ErrUnsupported)
+
+// Recorder captures what a producer creates, for tests. See [Queue.Recorded] and [Recorder.RunAll].
+type Recorder struct {
+	// Store validates and records new tasks, without deduplicating them. It also reads tasks and workflows, and runs
+	// transactions that create or complete tasks. Its other calls return [errors.ErrUnsupported].
+	Store *Store
+
+	mu    sync.Mutex
+	tasks []*recorded
+}
+
+type recorded struct {
+	v1.Task
+	created v1.NewTask
+}
+
+func (t *recorded) finished() bool { return State(t.State).Finished() }
+
+// NewRecorder returns an empty recorder. It ignores the connection settings.
+func NewRecorder(config Config) *Recorder {
+	r := &Recorder{Store: newStore(config.withDefaults(), &cluster{}, 0)}
+	r.Store.recorder, r.Store.transport.recorder = r, r
+	return r
+}
+
+func (r *Recorder) record(queue string, task v1.NewTask) (Created, error) {
+	if err := validate(queue, &task); err != nil {
+		return Created{}, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.add(queue, task)
+	return Created{ID: task.ID}, nil
+}
+
+func (r *Recorder) add(queue string, task v1.NewTask) {
+	task.Payload, task.Labels = slices.Clone(task.Payload), slices.Clone(task.Labels)
+	r.tasks = append(r.tasks, &recorded{v1.Task{
+		ID: task.ID, Queue: queue, Kind: task.Kind, Payload: task.Payload, ContentType: task.ContentType,
+		Group: task.Group, Labels: task.Labels, Parent: task.Parent, NeedsSuccess: task.NeedsSuccess,
+		State: v1.Enum(StateAvailable),
+	}, task})
+}
+
+// Recorded returns the queue's tasks in creation order: those of its default Kind, if it has one. A Delay appears as
+// NotBefore. It panics if a payload is not a valid P.
+func (q Queue[P, R]) Recorded(r *Recorder) (tasks []NewTask[P]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, one := range r.tasks {
+		if kind := q.kind(); one.Queue != q.name || kind != "" && kind != one.Kind {
+			continue
+		}
+		task, err := q.Decode(TaskInfo{ID: one.ID, State: StateRunning, RawPayload: one.Payload})
+		if err != nil {
+			panic(err)
+		}
+		tasks = append(tasks, NewTask[P]{task.Payload, readOptions(&one.created)})
+	}
+	return tasks
+}
+
+// RunAll runs all recorded tasks, and those that they create, in the order of their workflows. Each gets one attempt in
+// the worker's handlers, without its delay, and is dead-lettered unless it completes. Read the outcomes with
+// [Store.Get], [Queue.Result] or [Store.Workflow].
+func (r *Recorder) RunAll(ctx context.Context, w *Worker) {
+	for task := r.next(); task != nil; task = r.next() {
+		a := &attempt{task: readTaskInfo(&task.Task)}
+		a.task.State, a.task.Attempts = StateRunning, 1
+		settle, err := a.run(ctx, w.handlers.dispatch, w.config.Middleware)
+		r.mu.Lock()
+		switch {
+		case task.finished():
+		case err == nil:
+			task.State, task.Result = v1.Enum(StateCompleted), settle.Complete.Result
+		default:
+			task.State, task.Error = v1.Enum(StateDiscarded), err.Error()
+		}
+		r.mu.Unlock()
+	}
+}
+
+// next returns an unfinished task whose children have finished.
+func (r *Recorder) next() *recorded {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := 0; i < len(r.tasks); i++ {
+		task := r.tasks[i]
+		if task.finished() {
+			continue
+		}
+		failed := slices.DeleteFunc(r.children(task.ID), func(child v1.Task) bool { return State(child.State) == StateCompleted })
+		if slices.ContainsFunc(failed, func(child v1.Task) bool { return !State(child.State).Finished() }) {
+			continue
+		}
+		if task.ChildrenFailed = len(failed); len(failed) == 0 || !task.NeedsSuccess {
+			return task
+		}
+		task.State, task.Error = v1.Enum(StateCancelled), failed[0].Error
+		if State(failed[0].State) != StateCancelled {
+			task.Error = fmt.Sprintf("the workflow stopped: step %s did not complete", failed[0].ID)
+		}
+		i = -1 // Its parent comes earlier, and may be ready now.
+	}
+	return nil
+}
+
+func (r *Recorder) children(id string) (children []v1.Task) {
+	for _, task := range r.tasks {
+		if task.Parent == id {
+			children = append(children, task.Task)
+		}
+	}
+	return children
+}
+
+func (r *Recorder) find(id string) (*recorded, error) {
+	if i := slices.IndexFunc(r.tasks, func(task *recorded) bool { return task.ID == id }); i >= 0 {
+		return r.tasks[i], nil
+	}
+	return nil, errorf("TASK_NOT_FOUND", "task %s not found", id)
+}
+
+// respond runs the request that expects this type of response.
+func (r *Recorder) respond(request request, out any) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	id, _ := url.PathUnescape(request.path[strings.LastIndex(request.path, "/")+1:])
+	task, err := r.find(id)
+	switch out := out.(type) {
+	case *v1.WriteResponse:
+		out.Done = true
+		return r.write(request.body.(*v1.WriteRequest))
+	case *v1.Task:
+		if err != nil {
+			return err
+		}
+		if *out = task.Task; request.wait > 0 && !task.finished() {
+			return fmt.Errorf("taskstore: task %s has not run; call RunAll first", id)
+		}
+		return nil
+	case *v1.Workflow:
+		if err == nil {
+			*out = r.workflow(task, request.query.Get("children") == "true")
+		}
+		return err
+	}
+	return errRecorder
+}
+
+func (r *Recorder) write(request *v1.WriteRequest) error {
+	if slices.ContainsFunc(request.Conditions, func(c v1.Condition) bool { return c.Record != nil }) {
+		return errRecorder
+	}
+	for _, effect := range request.Effects {
+		if effect.Create != nil {
+			if err := validate(effect.Create.Queue, effect.Create.Task); err != nil {
+				return err
+			}
+		} else if effect.Settle == nil || effect.Settle.Complete == nil {
+			return errRecorder
+		}
+	}
+	for _, effect := range request.Effects {
+		if effect.Create != nil {
+			r.add(effect.Create.Queue, *effect.Create.Task)
+		} else if task, err := r.find(effect.Settle.Complete.ID); err == nil {
+			task.State, task.Result = v1.Enum(StateCompleted), effect.Settle.Complete.Result
+		}
+	}
+	return nil
+}
+
+func (r *Recorder) workflow(task *recorded, onlyChildren bool) v1.Workflow {
+	if onlyChildren {
+		return v1.Workflow{Steps: r.children(task.ID)}
+	}
+	for parent := task; parent != nil; parent, _ = r.find(parent.Parent) {
+		task = parent
+	}
+	steps, state := []v1.Task{task.Task}, StateCompleted
+	rank := map[State]int{StateCancelled: 1, StateDiscarded: 2, StateAvailable: 3}
+	for i := 0; i < len(steps); i++ {
+		steps = append(steps, r.children(steps[i].ID)...)
+		if own := State(steps[i].State); rank[own] > rank[state] {
+			state = own
+		}
+	}
+	if !state.Finished() {
+		state = StateRunning
+	}
+	return v1.Workflow{ID: task.ID, State: v1.Enum(state), Steps: steps}
+}

@@ -1,0 +1,120 @@
+"""Workflows, typed results and middleware, with a store and with the test helpers."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+
+import pytest
+from conftest import TIMEOUT, until
+from pydantic import BaseModel
+from test_worker import running_worker
+
+from taskstore import Complete, Create, Failure, NewTask, Settle, Store, Task, TypedQueue, Worker, chain, step
+from taskstore.testing import RecordingStore, run_all
+
+
+class Charge(BaseModel):
+    cents: int
+
+
+charges: TypedQueue[int, Charge] = TypedQueue("charges", parse_result=Charge.model_validate)
+
+
+def shop(store: Store, worker: Worker, declined: set[int]) -> None:
+    @worker.handler(charges)
+    def charge(task: Task[int]) -> Charge:
+        if task.payload in declined:
+            raise Failure("declined", discard=True)
+        return Charge(cents=task.payload)
+
+    @worker.handler("shipping")
+    def ship(task: Task) -> list[int]:
+        return [charges.result_of(child).cents for child in store.children(task.id)]
+
+    @worker.handler("mail")
+    def notify(task: Task) -> str:
+        [shipped] = store.children(task.id)
+        return shipped.error or shipped.state
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_a_workflow_stops_at_a_failed_step(store: Store, *, is_recorded: bool) -> None:
+    worker = Worker(store)
+    store = RecordingStore() if is_recorded else store
+    shop(store, worker, {3})
+    good = store.create_workflow([charges.step(2), charges.step(1)], step("shipping"))
+    bad = store.create_workflow(charges.step(3, id="c"), chain(step("shipping"), step("mail", always=True)))
+    if isinstance(store, RecordingStore):
+        run_all(worker, store)
+    else:
+        with running_worker(worker):
+            until(lambda: "RUNNING" not in {store.workflow(good).state, store.workflow(bad).state})
+    assert store.result(good) == [2, 1]
+    assert store.result(bad) == "the workflow stopped: step c did not complete"
+    assert [one.state for one in store.workflow("c").steps] == ["COMPLETED", "CANCELLED", "DISCARDED"]
+    assert charges.result(store, store.children(good)[0].id) == Charge(cents=2)
+
+
+def test_parallel_steps_must_come_first() -> None:
+    with pytest.raises(ValueError, match="must come first"):
+        chain(step("a"), [step("b"), step("c")], step("d"))
+    with pytest.raises(ValueError, match="end with a single step"):
+        RecordingStore().create_workflow([step("a"), step("b")])
+
+
+def test_the_helpers_run_transactions_and_keep_schedules() -> None:
+    store = RecordingStore()
+    worker = Worker(store)
+    worker.handler("second")(lambda task: task.payload + 1)
+
+    @worker.handler("first")
+    def first(task: Task) -> None:
+        store.write(Settle(task, Complete("early")), Create("second", NewTask(1, id="next")))
+
+    created = store.create("first")
+    run_all(worker, store)
+    assert (store.result(created.id), store.result("next")) == ("early", 2)
+    assert charges.set_schedule(store, "nightly", 7, every=60).payload == 7
+    with pytest.raises(NotImplementedError):
+        store.put("key", 1)
+
+
+def test_context_variables_end_with_their_task(store: Store) -> None:
+    tenant: ContextVar[str] = ContextVar("tenant", default="unset")
+    worker = Worker(store, concurrency=1)
+
+    @worker.handler("mail")
+    def handle(task: Task) -> str:
+        before = tenant.get()
+        tenant.set(task.payload)
+        return before
+
+    ids = [store.create("mail", name).id for name in ("acme", "globex")]
+    with running_worker(worker):
+        assert [store.result(one, TIMEOUT) for one in ids] == ["unset", "unset"]
+
+
+def test_middleware_wraps_functions_and_coroutines() -> None:
+    seen: list[str] = []
+
+    @contextmanager
+    def record(task: Task) -> Any:
+        try:
+            yield
+        except KeyError as error:
+            raise Failure(f"{task.queue}: missing {error}") from None
+        seen.append(task.queue)
+
+    store = RecordingStore()
+    worker = Worker(store, middleware=record)
+    worker.handler(TypedQueue("sync", dump_result=sorted))(lambda _: {2, 1})
+
+    @worker.handler("async")
+    async def fail(_: Task) -> None:
+        raise KeyError("to")
+
+    good, bad = store.create("sync").id, store.create("async").id
+    run_all(worker, store)
+    assert (seen, store.result(good), store.get(bad).error) == (["sync"], [1, 2], "async: missing 'to'")

@@ -1,0 +1,237 @@
+//! Records the tasks that a test creates, and responds to the calls that concern them.
+
+use std::sync::{Arc, Mutex};
+
+use prost::Message;
+use serde::de::DeserializeOwned;
+use tonic::Status;
+
+use crate::typed_queue::decode;
+use crate::v1::TaskState::{Available, Cancelled, Completed, Discarded, Running};
+use crate::v1::effect::Effect;
+use crate::{CallError, Failure, Method, Outcome, TaskStoreClient, TypedQueue, locked, v1};
+
+/// Records the tasks that a producer creates. It neither checks the store's limits nor deduplicates.
+#[derive(Debug, Clone, Default)]
+pub struct Recorder(Arc<Mutex<Recording>>);
+
+#[derive(Debug, Default)]
+struct Recording {
+    created: Vec<v1::NewTask>,
+    /// The current state of each.
+    tasks: Vec<v1::Task>,
+}
+
+impl Recorder {
+    /// Returns a client that records new tasks. It also reads tasks and workflows, and runs transactions that create or
+    /// complete tasks. Its other calls fail.
+    pub fn client(&self) -> TaskStoreClient {
+        TaskStoreClient::new(Vec::new(), Some(self.clone()))
+    }
+
+    /// Returns the tasks of a queue in creation order. If the queue has a kind, returns only those of that kind.
+    pub fn tasks<P>(&self, queue: &TypedQueue<P>) -> Vec<v1::NewTask> {
+        let (kind, recording) = (&queue.defaults.kind, locked(&self.0));
+        let all = recording.tasks.iter().zip(&recording.created);
+        all.filter(|(it, _)| it.namespace == queue.namespace && it.queue == queue.name)
+            .filter(|(it, _)| kind.is_empty() || it.kind == *kind)
+            .map(|(_, new)| new.clone())
+            .collect()
+    }
+
+    /// Returns the payloads of [`tasks`](Self::tasks). Panics if one is not a `P`.
+    pub fn payloads<P: DeserializeOwned>(&self, queue: &TypedQueue<P>) -> Vec<P> {
+        let payload = |task: &v1::NewTask| decode(&task.payload).expect("invalid payload");
+        self.tasks(queue).iter().map(payload).collect()
+    }
+
+    pub(crate) fn call<Q: Method>(&self, request: &Q) -> Result<Q::Answer, CallError> {
+        let response = locked(&self.0).respond(Q::PATH, &request.encode_to_vec())?;
+        Ok(message(&response))
+    }
+
+    /// Starts a task whose children have finished.
+    pub(super) fn next(&self) -> Option<(usize, v1::Task)> {
+        let mut recording = locked(&self.0);
+        loop {
+            let is_ready = |task: &v1::Task| {
+                task.state() == Available && recording.children(task).all(is_finished)
+            };
+            let slot = recording.tasks.iter().position(is_ready)?;
+            let failed = recording
+                .children(&recording.tasks[slot])
+                .filter(|it| it.state() != Completed);
+            let failed = Vec::from_iter(failed.cloned());
+            let task = &mut recording.tasks[slot];
+            task.children_failed = failed.len() as u32;
+            let Some(cause) = failed.first().filter(|_| task.needs_success) else {
+                task.set_state(Running);
+                return Some((slot, task.clone()));
+            };
+            task.set_state(Cancelled);
+            task.error = match cause.state() {
+                Cancelled => cause.error.clone(),
+                _ => format!("the workflow stopped: step {} did not complete", cause.id),
+            };
+        }
+    }
+
+    pub(super) fn settle(&self, slot: usize, outcome: Result<Outcome, Failure>) {
+        locked(&self.0).settle(slot, outcome);
+    }
+}
+
+impl Recording {
+    fn respond(&mut self, path: &str, request: &[u8]) -> Result<Vec<u8>, Status> {
+        match path {
+            v1::CreateRequest::PATH => {
+                let create: v1::CreateRequest = message(request);
+                Ok(self
+                    .record(
+                        &create.namespace,
+                        &create.queue,
+                        create.task.unwrap_or_default(),
+                    )
+                    .encode_to_vec())
+            }
+            v1::CreateBatchRequest::PATH => {
+                let batch: v1::CreateBatchRequest = message(request);
+                let record = |task| {
+                    let created = self.record(&batch.namespace, &batch.queue, task);
+                    v1::CreateResult {
+                        result: Some(v1::create_result::Result::Created(created)),
+                    }
+                };
+                let results = batch.tasks.into_iter().map(record).collect();
+                Ok(v1::CreateBatchResponse { results }.encode_to_vec())
+            }
+            v1::WriteRequest::PATH => Ok(self.write(message(request))?.encode_to_vec()),
+            v1::GetRequest::PATH => {
+                Ok(self.tasks[self.find(&message::<v1::GetRequest>(request).id)?].encode_to_vec())
+            }
+            v1::GetWorkflowRequest::PATH => Ok(self.workflow(message(request))?.encode_to_vec()),
+            _ => Err(unsupported(path)),
+        }
+    }
+
+    fn record(&mut self, namespace: &str, queue: &str, new: v1::NewTask) -> v1::CreateResponse {
+        let (id, state) = (new.id.clone(), Available.into());
+        self.tasks.push(v1::Task {
+            state,
+            ..super::running(namespace, queue, new.clone())
+        });
+        self.created.push(new);
+        v1::CreateResponse {
+            id,
+            revision: self.tasks.len() as u64,
+            existed: false,
+        }
+    }
+
+    fn write(&mut self, write: v1::WriteRequest) -> Result<v1::WriteResponse, Status> {
+        let is_on_record =
+            |it: &v1::Condition| matches!(it.condition, Some(v1::condition::Condition::Record(_)));
+        if write.conditions.iter().any(is_on_record) {
+            return Err(unsupported("a condition on a record"));
+        }
+        let (mut creates, mut completes) = (Vec::new(), Vec::new());
+        for effect in write.effects {
+            match effect.effect {
+                Some(Effect::Create(create)) => creates.push(create),
+                Some(Effect::Settle(v1::Settle {
+                    action: Some(v1::settle::Action::Complete(complete)),
+                })) => {
+                    completes.push((
+                        self.find(&complete.lease.unwrap_or_default().id)?,
+                        complete.result,
+                    ));
+                }
+                _ => return Err(unsupported("this effect")),
+            }
+        }
+        for create in creates {
+            self.record(
+                &write.namespace,
+                &create.queue,
+                create.task.unwrap_or_default(),
+            );
+        }
+        for (slot, result) in completes {
+            self.settle(slot, Ok(Outcome::Complete(result)));
+        }
+        Ok(v1::WriteResponse {
+            done: true,
+            revision: self.tasks.len() as u64,
+            ..Default::default()
+        })
+    }
+
+    /// Does nothing if the task's handler has already completed it.
+    fn settle(&mut self, slot: usize, outcome: Result<Outcome, Failure>) {
+        let task = &mut self.tasks[slot];
+        match outcome {
+            _ if is_finished(task) => {}
+            Ok(Outcome::Complete(result)) => (task.state, task.result) = (Completed.into(), result),
+            Ok(Outcome::Release(_)) => {
+                (task.state, task.error) = (Discarded.into(), "released".into())
+            }
+            Err(failure) => (task.state, task.error) = (Discarded.into(), failure.error),
+        }
+    }
+
+    fn workflow(&self, request: v1::GetWorkflowRequest) -> Result<v1::Workflow, Status> {
+        let task = &self.tasks[self.find(&request.id)?];
+        if request.children {
+            return Ok(v1::Workflow {
+                steps: self.children(task).cloned().collect(),
+                ..Default::default()
+            });
+        }
+        let parent = |task: &&v1::Task| self.find(&task.parent).ok().map(|slot| &self.tasks[slot]);
+        let (mut steps, mut next) = (
+            Vec::from_iter(std::iter::successors(Some(task), parent).last()),
+            0,
+        );
+        while let Some(step) = steps.get(next).copied() {
+            steps.extend(self.children(step));
+            next += 1;
+        }
+        let ended = [Discarded, Cancelled]
+            .into_iter()
+            .find(|state| steps.iter().any(|it| it.state() == *state));
+        let state = if steps.iter().copied().all(is_finished) {
+            ended.unwrap_or(Completed)
+        } else {
+            Running
+        };
+        Ok(v1::Workflow {
+            id: steps[0].id.clone(),
+            state: state.into(),
+            steps: steps.into_iter().cloned().collect(),
+            ..Default::default()
+        })
+    }
+
+    fn find(&self, id: &str) -> Result<usize, Status> {
+        let slot = self.tasks.iter().position(|task| task.id == id);
+        slot.ok_or_else(|| Status::not_found(format!("task {id} not found")))
+    }
+
+    fn children(&self, parent: &v1::Task) -> impl Iterator<Item = &v1::Task> {
+        self.tasks.iter().filter(|task| task.parent == parent.id)
+    }
+}
+
+fn is_finished(task: &v1::Task) -> bool {
+    matches!(task.state(), Completed | Discarded | Cancelled)
+}
+
+fn unsupported(what: &str) -> Status {
+    Status::unimplemented(format!(
+        "a Recorder only creates tasks, completes and reads them; {what} needs a store"
+    ))
+}
+
+fn message<M: Message + Default>(encoded: &[u8]) -> M {
+    M::decode(encoded).expect("the method's path determines its types")
+}

@@ -1,0 +1,104 @@
+// What a `TestStore` holds, and how it responds to requests.
+
+import { StoreError } from "./errors.js";
+import type { Settle } from "./outcome.js";
+import { checkNewTask } from "./protocol/limits.js";
+import type { NewTaskJson, TaskJson } from "./protocol/v1.js";
+
+export interface Request {
+  method: string;
+  path: string;
+  query?: object;
+  body?: object;
+  waitMs?: number;
+}
+
+interface WriteJson {
+  conditions: object[];
+  effects: { create?: { queue: string; task: NewTaskJson }; settle?: { complete?: { id: string; result: string } } }[];
+}
+
+export function needsStore(): never {
+  throw new Error("a TestStore only records new tasks; this call needs a real store, such as `taskstore dev`");
+}
+
+const isFinished = ({ state }: TaskJson) => state !== "AVAILABLE";
+
+/** The tasks that a test has created, in the JSON form of the API. */
+export class Recording {
+  readonly tasks: TaskJson[] = [];
+
+  create(queue: string, task: NewTaskJson): number {
+    checkNewTask(queue, task);
+    return this.tasks.push({ ...task, queue, state: "AVAILABLE" });
+  }
+
+  /** Runs a request, or throws if it needs a store. */
+  respond({ method, path, query, body, waitMs }: Request): unknown {
+    const [, collection, id = ""] = path.split("/").map(decodeURIComponent);
+    if (collection === "records:write") return this.#write(body as WriteJson);
+    if (method === "GET" && collection === "tasks") {
+      // Nothing would end the wait.
+      if (waitMs && !isFinished(this.#find(id))) throw new Error(`task ${id} has not run; call runAll first`);
+      return this.#find(id);
+    }
+    if (method === "GET" && collection === "workflows") return this.#workflow(this.#find(id), query);
+    return needsStore();
+  }
+
+  /** Yields each unfinished task once its children have finished. It must be settled before the next. */
+  *runnable(): Generator<TaskJson> {
+    const isReady = (task: TaskJson) => !isFinished(task) && this.#children(task).every(isFinished);
+    for (let task; (task = this.tasks.find(isReady));) {
+      const failed = this.#children(task).filter(({ state }) => state !== "COMPLETED");
+      const [cause] = failed;
+      task.children_failed = failed.length;
+      if (cause && task.needs_success) {
+        const error = `the workflow stopped: step ${cause.id} did not complete`;
+        Object.assign(task, { state: "CANCELLED", error: cause.state === "CANCELLED" ? cause.error : error });
+      } else {
+        yield task;
+      }
+    }
+  }
+
+  /** Finishes a task, unless its handler already has. */
+  settle(task: TaskJson, { action, fields }: Omit<Settle, "size">): void {
+    if (isFinished(task)) return;
+    if (action === "complete") Object.assign(task, { state: "COMPLETED", result: fields.result });
+    else Object.assign(task, { state: "DISCARDED", error: fields.error ?? "released" });
+  }
+
+  #write({ conditions, effects }: WriteJson): object {
+    if (conditions.some((it) => "record" in it) || !effects.every((it) => it.create ?? it.settle?.complete)) {
+      throw new Error("a transaction without a store can only create and complete tasks");
+    }
+    const creates = effects.flatMap(({ create }) => create ?? []);
+    for (const { queue, task } of creates) checkNewTask(queue, task);
+    for (const { queue, task } of creates) this.create(queue, task);
+    for (const fields of effects.flatMap(({ settle }) => settle?.complete ?? [])) {
+      this.settle(this.#find(fields.id), { action: "complete", fields });
+    }
+    return { done: true, revision: String(this.tasks.length), added: [], found: [] };
+  }
+
+  #find(id: string): TaskJson {
+    const task = this.tasks.find((one) => one.id === id);
+    if (!task) throw new StoreError("TASK_NOT_FOUND", `task ${id} not found`);
+    return task;
+  }
+
+  #children({ id }: TaskJson): TaskJson[] {
+    return this.tasks.filter(({ parent }) => parent === id);
+  }
+
+  #workflow(task: TaskJson, { children }: { children?: boolean } = {}): object {
+    let last = task;
+    while (last.parent) last = this.#find(last.parent);
+    const steps = [last];
+    for (const one of steps) steps.push(...this.#children(one));
+    const ended = ["DISCARDED", "CANCELLED"].find((state) => steps.some((one) => one.state === state)) ?? "COMPLETED";
+    const state = steps.every(isFinished) ? ended : "RUNNING";
+    return { id: last.id, state, steps: children ? this.#children(task) : steps, next_page_token: "" };
+  }
+}
