@@ -3686,6 +3686,9 @@ spec:
                       x-kubernetes-validations:
                       - message: 'must be a duration from 1ms to 1d, with a unit: ms, s, m, h or d'
                         rule: 'self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''^([0-9]+(h|m|s|ms))+$'') && duration(self) >= duration(''1ms'') && duration(self) <= duration(''86400000ms'')'
+                    keepPayloads:
+                      description: Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take only spare storage, and are the first history to be evicted.
+                      type: boolean
                     maxAttempts:
                       description: Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At most 1,000.
                       format: int64

@@ -1,8 +1,13 @@
-// Fills a queue as if a deploy had broken its worker.
+// Fills a queue with the failures of real workers, as if a deploy had broken them. The harness sets GO_WORKER (a
+// binary), TYPESCRIPT_CLIENT (a module) and PYTHONPATH.
 
 const assert = require("node:assert/strict");
-const { randomUUID } = require("node:crypto");
-const { post } = require("./support.js");
+const { spawn } = require("node:child_process");
+const { once } = require("node:events");
+const { createServer } = require("node:http");
+const path = require("node:path");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { ADDRESS, STORE, get, post, put } = require("./support.js");
 
 const BATCH = 1_000;
 
@@ -23,28 +28,68 @@ async function work(namespace, queue, count, outcome) {
   return ids;
 }
 
-const bounce = (index) => ({ error: `SMTP 550 mailbox <user${index}@example.com> does not exist`, discard: true });
+const WORKERS = {
+  python: ["python3", path.join(__dirname, "../../node/clients/python/tests/incident_worker.py")],
+  go: [process.env.GO_WORKER],
+  node: [process.execPath, path.join(__dirname, "incident-worker.js")],
+};
+const TEMPLATES = ["welcome", "invoice", "reset"];
+const letters = (number, length) =>
+  Array.from({ length }, (_, place) => "qWeRtYuIoPaSdFgH"[((number * 2_654_435_761) >>> (2 * place)) & 15]).join("");
 
-const crash = (index) => ({
-  error: `Traceback (most recent call last):
-  File "/app/mail.py", line 41, in send
-    body = render(template, user)
-TemplateError: no variable 'name' for user ${index * 7} (request ${randomUUID()})`,
-  ...(index % 8 < 3 ? { discard: true } : { retry_after_ms: 3_600_000 }),
-});
-
-// Leaves 300 old dead letters, 30,000 completed tasks and 4,000 new failures, of which 2,500 are retrying.
-async function seedIncident(namespace, queue) {
-  const run = async (count, outcome) => {
-    for (let left = count; left > 0; left -= BATCH) {
-      const tasks = Array(Math.min(BATCH, left)).fill({ kind: "welcome" });
-      await post(`${namespace}/queues/${queue}/tasks:batch`, { tasks });
-    }
-    return work(namespace, queue, count, outcome);
+function mail(index) {
+  const json = {
+    customer: `cus_${letters(index + 1, 14)}`,
+    path: `/v1/${letters(index % 30, 6).toLowerCase()}/${TEMPLATES[index % 3]}`,
   };
-  const bounced = await run(300, (index) => ["fail", bounce(index)]);
-  await run(30_000, () => ["complete"]);
-  const broken = await run(4_000, (index) => ["fail", crash(index)]);
+  return { json, attempts_max: index % 8 < 3 ? 1 : 5 };
+}
+
+async function create(namespace, count, task) {
+  const ids = [];
+  while (ids.length < count) {
+    const tasks = Array.from({ length: Math.min(BATCH, count - ids.length) }, (_, index) => task(ids.length + index));
+    const { results } = await post(`${namespace}/queues/mail/tasks:batch`, { tasks });
+    ids.push(...results.map(({ created }) => created.id));
+  }
+  return ids;
+}
+
+// Runs a worker until it has failed `count` new tasks. Its API responds with `status`, or else refuses connections.
+async function fail(namespace, language, count, status, task = mail) {
+  const api = createServer((request, response) => response.writeHead(status).end()).listen(0, ADDRESS);
+  await once(api, "listening");
+  const MAIL_API = `http://${ADDRESS}:${api.address().port}`;
+  if (!status) api.close();
+  const ids = await create(namespace, count, task);
+  const [command, ...words] = WORKERS[language];
+  const env = { ...process.env, MAIL_API, TASKSTORE_ENDPOINTS: STORE, TASKSTORE_NAMESPACE: namespace };
+  const worker = spawn(command, words, { env, stdio: "ignore" });
+  const exited = once(worker, "exit");
+  try {
+    for (let stats; !stats || stats.available + stats.running > 0; await sleep(50)) {
+      assert.equal(worker.exitCode, null, `the ${language} worker exited`);
+      stats = await get(`${namespace}/queues/mail/stats`);
+    }
+  } finally {
+    worker.kill("SIGKILL");
+    await exited;
+    api.close();
+  }
+  return ids;
+}
+
+// Leaves 300 old dead letters, 30,000 completed tasks and 4,000 new failures with three causes.
+async function seedIncident(namespace) {
+  await put(`${namespace}/queues/mail`, { retry_ms_first: 3_600_000 });
+  const bounced = await fail(namespace, "node", 300, 400, (index) => ({ ...mail(index), attempts_max: 1 }));
+  await create(namespace, 30_000, () => ({}));
+  await work(namespace, "mail", 30_000, () => ["complete"]);
+  const broken = [
+    ...(await fail(namespace, "python", 1_700)),
+    ...(await fail(namespace, "go", 1_400)),
+    ...(await fail(namespace, "node", 900, 401)),
+  ];
   return { bounced, broken };
 }
 

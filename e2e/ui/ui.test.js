@@ -158,7 +158,7 @@ test("the keyboard leads from the overview to a task and back", async () => {
   await page.goto(STORE);
   assert.equal(new URL(page.url()).pathname, "/ui/");
   assert.equal(await queueValue("shop/mail", "Available"), "125");
-  await visible(row("bank/transfers 1"));
+  await visible(row("bank/transfers No worker 1"));
   await link("shop/mail").press("Enter");
   await visible(heading("shop/mail"));
   assert.equal(await page.evaluate(() => document.activeElement.id), "title");
@@ -253,9 +253,9 @@ test("counts refresh without disturbing the filter", async () => {
   await visible(page.getByText("No queue starts with shop/g."));
   await createTasks("shop/queues/growing", 2);
   await pollNow();
-  await visible(row("shop/growing 2"));
+  await visible(row("shop/growing No worker 2"));
   await createTasks("shop/queues/growing", 1);
-  await visible(row("shop/growing 3"));
+  await visible(row("shop/growing No worker 3"));
   assert.equal(await page.locator("#queues tbody tr").count(), 1);
   await visible(row("shop/growing").getByRole("img", { name: "Available: 0 to 3, now 3" }));
   assert.equal(await page.evaluate(() => document.activeElement.value), "shop/g");
@@ -304,8 +304,6 @@ test("workers are listed with their running tasks", async () => {
 test("schedules are listed by namespace and link to their last task", async () => {
   await open();
   await link("Schedules").click();
-  await visible(page.getByText("No schedules in namespace bank."));
-  await link("shop").click();
   await visible(row(/yearly 30 2 29 2 \* Europe\/Berlin shop\/reports Never 29 Feb \d{4}, 01:30:00/));
   await visible(row(`sync Paused Every 1 h 30 min shop/orders ${MARKUP} Never`));
   await assertNoInjection();
@@ -314,7 +312,15 @@ test("schedules are listed by namespace and link to their last task", async () =
   await button("Show").click();
   await row("tick Every 1 s").locator("a:has(time)").click();
   await visible(heading(/^tick-\d+$/));
-  await put("jobs/schedules/tick", { queue: "ticks", every_ms: 1_000, task: {}, paused: true });
+  await page.goBack();
+  await button("Pause").click();
+  await visible(row("tick Paused"));
+  await put("jobs/schedules/tick", { queue: "ticks", every_ms: HOUR_MS, task: { json: { a: 1 } } });
+  await pollNow();
+  await button("Pause").click();
+  await visible(row("tick Paused Every 1 h"));
+  await button("Run now").click();
+  assert.equal(await field("Payload").textContent(), '{\n  "a": 1\n}');
 });
 
 test("records are browsed by prefix, page by page", async () => {
@@ -421,7 +427,7 @@ test("a workflow with 10,000 children is drawn, leads to its failed step, and is
   await visible(page.locator(".step", { hasText: "no such page" }));
   await visible(page.getByText("9,973 more unfinished"));
   assert.ok((await page.locator(".step").count()) < 40);
-  if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT, fullPage: true });
+  await screenshot("workflow");
   await button("Available 10,001").click();
   await button("Next steps").click();
   await visible(link("part-0-29"));
@@ -562,7 +568,7 @@ test("a queue can be paused and resumed, and its tasks explain the wait", async 
   await button("Resume").click();
   await visible(button("Pause"));
   await link("TaskStore").click();
-  await visible(row("shop/parcels 1"));
+  await visible(row("shop/parcels No worker 1"));
 });
 
 test("a child links to its parent", async () => {
@@ -670,31 +676,122 @@ test("every view is accessible and fits, in light and dark, on a phone and a des
   }
 });
 
-test("after a bad deploy, three clicks from the overview retry exactly the new failures", async () => {
-  const { bounced, broken } = await seedIncident("prod", "mail");
+test("a task is created, found by its payload after it completes, run again and deleted", async () => {
+  const queue = "shop/queues/letters";
+  await put(queue, { keep_payloads: true });
+  await createTasks(queue, 1, () => ({ id: "other", json: { to: "bob@example.com" }, priority: 9 }));
+  await open("#/queues/shop/letters");
+  await visible(page.getByText("No worker"));
+  await button("Create task").click();
+  await page.getByRole("dialog").getByLabel("Payload").fill("{");
+  await button("Create the task").click();
+  await visible(errorBanner("The payload is not valid JSON."));
+  await checkAppearance("create");
+  await page.getByRole("dialog").getByLabel("Payload").fill(JSON.stringify({ to: "José@example.com", note: MARKUP }));
+  await button("Create the task").click();
+  await visible(page.getByText("Waiting for a worker."));
+  const id = await page.locator("#title").textContent();
+  for (const [worker, verb] of [["pod-1", "fail"], [SHORT_MARKUP, "complete"]]) {
+    const [{ lease_token }] = (await post(`${queue}/tasks:claim`, { worker })).tasks;
+    await post(`shop/tasks/${id}:${verb}`, { lease_token, ...(verb === "fail" && { error: "busy", retry_after_ms: 0 }) });
+  }
+  await link("Workers").click();
+  await visible(row("pod-1 Idle shop/letters 0"));
+  await row("pod-1").getByRole("link").click();
+  await field("Payload contains").fill("josé@");
+  await button("Apply").click();
+  await listShows(id);
+  await visible(page.getByText("Searched 100% of the queue."));
+  assert.equal(await page.getByText("No worker").count(), 0);
+  await assertNoInjection();
+  await row("José@example.com").getByRole("link").click();
+  await visible(row(/\d (ms|s) pod-1 busy/));
+  await visible(row(`${SHORT_MARKUP} Completed`));
+  await assertNoInjection();
+  await checkAppearance("attempts");
+  await button("Rerun").click();
+  const editor = page.getByRole("dialog").getByLabel("Payload");
+  await editor.fill((await editor.inputValue()).replace("José", "Josefa"));
+  await button("Create a copy").click();
+  await visible(page.locator("pre").filter({ hasText: "Josefa@example.com" }));
+  await button("Delete").click();
+  await button("Delete the task").click();
+  await listShows(id, "other");
+});
+
+test("the overview sorts its queues, and draws a day with run times", async () => {
+  await createTasks("sorted/queues/a", 1);
+  await createTasks("sorted/queues/b", 2);
+  await open("#/?prefix=sorted/");
+  await button("Available").click();
+  await page.reload();
+  await visible(page.locator("#queues tbody tr").first().getByText("sorted/b"));
+  // A real day would take a day. The store's response gets older samples, with a deploy 12 hours ago.
+  await page.route("**/v1/queues?*day=true*", async (route) => {
+    const json = await (await route.fetch()).json();
+    json.queues[0].recent = Array.from({ length: 288 }, (_, step) => ({
+      ...json.queues[0].stats,
+      ago_ms: (288 - step) * 300_000,
+      runs_total: 10 * step,
+      run_ms_total: 2_000 * step + 7_000 * Math.max(0, step - 144),
+    }));
+    await route.fulfill({ json });
+  });
+  await button("Show last 24 hours").click();
+  const runTimes = page.getByRole("figure").filter({ hasText: "Run time" });
+  await visible(runTimes.getByRole("img", { name: "Mean: 0 to 900" }));
+  await visible(runTimes.getByText("12 h ago"));
+  await checkAppearance("day");
+});
+
+test("a group from last week stands out", async () => {
+  await page.clock.setFixedTime(Date.now() + 7.5 * 24 * HOUR_MS);
+  await open("#/queues/shop/mail");
+  await visible(failureGroup("The mailbox is full.").getByText("Last failed 7 d ago"));
+});
+
+test("an action takes only the tasks that its preview counted", async () => {
+  const queue = "shop/queues/late";
+  await createTasks(queue, 2, (index) => ({ id: `late-${index}` }));
+  await settle(queue, "fail", { error: "down", discard: true });
+  await open("#/queues/shop/late");
+  await button("Retry group").click();
+  await visible(button("Retry 1 task"));
+  await settle(queue, "fail", { error: "down", discard: true });
+  await button("Retry 1 task").click();
+  await visible(notice("Retried 1 task."));
+  assert.equal((await get("shop/tasks/late-1")).state, "DISCARDED");
+});
+
+test("after a bad deploy, three causes in three languages are three groups, and no old task is retried", async () => {
+  const { bounced, broken } = await seedIncident("prod");
   await open();
-  const retrying = (await queueCell("prod/mail", "Retrying")).getByRole("link", { name: "2,500" });
+  const retrying = (await queueCell("prod/mail", "Retrying")).getByRole("link");
   await screenshot("incident-1-overview");
 
   await retrying.click();
-  const [newest, older] = [0, 1].map((index) => page.locator("#failures li").nth(index));
-  await visible(newest.getByText("4,000 × TemplateError: no variable 'name' for user * (request *)"));
-  await visible(older.getByText("300 × SMTP * mailbox <*> does not exist"));
-  await visible(row(`${broken.at(-1)} Retrying`).getByText(/^TemplateError/));
-  await visible(page.getByRole("figure").getByText("Retrying 2,500"));
+  await visible(failureGroup("status code 400"));
+  const expected = [
+    /^1,700 × requests\.exceptions\.ConnectionError: .*\[Errno 111\] Connection refused/,
+    /^1,400 × render the mail of \*: .*can't evaluate field Locale/,
+    /^900 × AxiosError: Request failed with status code 401/,
+    /^300 × AxiosError: Request failed with status code 400/,
+  ];
+  const groups = await page.locator("#failures h3").allTextContents();
+  assert.equal(groups.length, expected.length, groups.join("\n"));
+  expected.forEach((pattern, index) => assert.match(groups[index], pattern));
   assert.deepEqual(await page.locator("h2").allTextContents(), ["Failures", "Tasks", "Settings"]);
   if (process.env.SCREENSHOTS) await checkAppearance("incident-2-failures");
 
-  await newest.getByRole("button", { name: "Retry group" }).click();
-  await visible(button("Retry 4,000 tasks"));
-  assert.equal((await get("prod/queues/mail/stats")).available, 0);
-  await checkAppearance("incident-3-confirm");
-
-  await button("Retry 4,000 tasks").click();
-  await visible(notice("Retried 4,000 tasks."));
+  for (const count of ["1,700", "1,400", "900"]) {
+    await failureGroup(`${count} ×`).getByRole("button", { name: "Retry group" }).click();
+    await visible(button(`Retry ${count} tasks`));
+    if (count === "1,700") await checkAppearance("incident-3-confirm");
+    await button(`Retry ${count} tasks`).click();
+    await visible(notice(`Retried ${count} tasks.`));
+    await failureGroup(`${count} ×`).waitFor({ state: "detached" });
+  }
   await visible(link("Available 4,000"));
-  await visible(page.getByText("No tasks."));
-  await failureGroup("TemplateError").waitFor({ state: "detached" });
   await screenshot("incident-4-retried");
 
   const redelivered = await work("prod", "mail", 4_000, () => ["complete"]);

@@ -134,7 +134,11 @@ pub async fn azurite() -> Result<PathBuf> {
 
 /// Returns the `node_modules` directory for browser tests. Neither library has dependencies of its own.
 pub async fn browser_libraries() -> Result<PathBuf> {
-    packages("browser", &["playwright-core@1.60.0", "axe-core@4.14.1"]).await
+    packages(
+        "browser",
+        &["playwright-core@1.60.0", "axe-core@4.14.1", "axios@1.23.0"],
+    )
+    .await
 }
 
 pub async fn buf() -> Result<PathBuf> {

@@ -2,7 +2,7 @@
 //! `e2e/ui`.
 
 use crate::build::cargo::{self, NODE, harness};
-use crate::build::{tools, typescript};
+use crate::build::{go, python, tools, typescript};
 use crate::host;
 use crate::process::{find, output, program, succeeded};
 use anyhow::{Context, Result};
@@ -14,6 +14,19 @@ const SCREENSHOT: &str = "docs/images/web-ui.png";
 pub async fn check() -> Result<()> {
     let mut test = node(&["--test"]).await?;
     test.arg(harness().join("ui/ui.test.js"));
+    let built = tempfile::tempdir()?;
+    let worker = built.path().join("worker");
+    let mut build = go::go([
+        "build",
+        "-o",
+        &worker.display().to_string(),
+        "./internal/incident",
+    ]);
+    output(build.current_dir(cargo::workspace().join("node/clients/go"))).await?;
+    let client = typescript::built().await?.join("dist/src/index.js");
+    test.env("GO_WORKER", worker)
+        .env("TYPESCRIPT_CLIENT", client);
+    python::tools().await?.add_python_path(&mut test);
     // Not `try_join`: a killed test would leave its store running.
     let (linted, tested) = tokio::join!(lint(), succeeded(&mut test));
     linted.and(tested)

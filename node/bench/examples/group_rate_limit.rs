@@ -1,5 +1,5 @@
-//! Measures claims in a queue with 100,000 throttled groups, beside one without any. It runs
-//! the state machine alone, where the difference is largest.
+//! Measures claims in a queue with 100,000 throttled groups, beside one without any. It runs the state machine alone,
+//! where the difference is largest.
 
 use std::time::{Duration, Instant};
 

@@ -41,7 +41,7 @@ func TestFiltersReachTheStore(t *testing.T) {
 			equal(t, ids, want)
 		}
 	}
-	for _, filter := range []Filter{{Group: "other"}, {Error: "other"}, {Fingerprint: "0123456789ab"}, {Since: future}, {Before: past}} {
+	for _, filter := range []Filter{{Group: "other"}, {Error: "other"}, {PayloadContains: "other"}, {Fingerprint: "0123456789ab"}, {Since: future}, {Before: past}} {
 		filter.Queue = numbers.Name()
 		equal(t, try(s.Act(ctx, ActionDelete, filter)).or(t), 0)
 	}

@@ -73,6 +73,8 @@ type ListOptions struct {
 	Since, Before time.Time
 	// NewestFirst reverses the order.
 	NewestFirst bool
+	// PayloadContains selects the tasks whose payload is still stored and contains this text, ignoring ASCII case.
+	PayloadContains string
 }
 
 // Tasks lists a queue's tasks in creation order. An error ends the sequence.
@@ -89,6 +91,7 @@ func (s *Store) Tasks(ctx context.Context, queue string, options ListOptions) it
 	set("kind", options.Kind, options.Kind != "")
 	set("group", options.Group, options.Group != "")
 	set("error", options.Error, options.Error != "")
+	set("payload_contains", options.PayloadContains, options.PayloadContains != "")
 	set("fingerprint", options.Fingerprint, options.Fingerprint != "")
 	set("since_ms", strconv.FormatInt(options.Since.UnixMilli(), 10), !options.Since.IsZero())
 	set("before_ms", strconv.FormatInt(options.Before.UnixMilli(), 10), !options.Before.IsZero())
@@ -145,6 +148,7 @@ type Filter struct {
 	// These are as in [ListOptions].
 	Group, Error, Fingerprint string
 	Since, Before             time.Time
+	PayloadContains           string
 }
 
 // Act retries, cancels or deletes all matching tasks, and returns their number.
@@ -162,6 +166,7 @@ func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, err
 		Group:            filter.Group,
 		Error:            filter.Error,
 		Fingerprint:      filter.Fingerprint,
+		PayloadContains:  filter.PayloadContains,
 		SinceMs:          v1.Time(filter.Since),
 		BeforeMs:         v1.Time(filter.Before),
 	}})

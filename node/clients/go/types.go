@@ -298,6 +298,12 @@ type TaskInfo struct {
 	// Whether the task runs only if all its children complete.
 	NeedsSuccess bool
 
+	// Time at which the latest attempt started, if known.
+	StartedAt time.Time
+
+	// Name of the worker of the latest attempt, once that has ended.
+	LastWorker string
+
 	Traceparent string
 
 	Tracestate string
@@ -340,6 +346,8 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.Timeout = time.Duration(w.RunMsMax)
 	m.StartBy = time.Time(w.StartByMs)
 	m.NeedsSuccess = w.NeedsSuccess
+	m.StartedAt = time.Time(w.StartedMs)
+	m.LastWorker = w.LastWorker
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -351,6 +359,12 @@ type FailedAttempt struct {
 	FailedAt time.Time
 
 	Message string
+
+	// Time at which the attempt started, if known.
+	StartedAt time.Time
+
+	// Name of the attempt's worker.
+	Worker string
 }
 
 func readFailedAttempt(w *v1.TaskError) (m FailedAttempt) {
@@ -359,6 +373,8 @@ func readFailedAttempt(w *v1.TaskError) (m FailedAttempt) {
 	}
 	m.FailedAt = time.Time(w.FailedMs)
 	m.Message = w.Message
+	m.StartedAt = time.Time(w.StartedMs)
+	m.Worker = w.Worker
 	return m
 }
 
@@ -449,6 +465,10 @@ type QueueSettings struct {
 	// Period of the rate limit per group. Defaults to 1 second. At most 1 day. The API calls it
 	// group_starts_per_ms.
 	GroupRatePeriod time.Duration
+
+	// Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
+	// They take only spare storage, and are the first history to be evicted.
+	KeepPayloads bool
 }
 
 func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
@@ -470,6 +490,7 @@ func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
 	m.MaxBytes = w.MaxBytes
 	m.GroupRateLimit = w.GroupStartsMax
 	m.GroupRatePeriod = time.Duration(w.GroupStartsPerMs)
+	m.KeepPayloads = w.KeepPayloads
 	return m
 }
 
@@ -489,6 +510,7 @@ func (m *QueueSettings) wire() (w v1.QueueRules) {
 	w.MaxBytes = m.MaxBytes
 	w.GroupStartsMax = m.GroupRateLimit
 	w.GroupStartsPerMs = v1.Duration(m.GroupRatePeriod)
+	w.KeepPayloads = m.KeepPayloads
 	return w
 }
 
@@ -575,6 +597,10 @@ type ListedQueue struct {
 
 	// Queue size limit; 0 means unlimited.
 	MaxBytes uint64
+
+	// Whether tasks are available, none is running, and no worker has claimed recently, although the queue
+	// is not paused.
+	NoWorker bool
 }
 
 func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
@@ -588,6 +614,7 @@ func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
 	m.HasSettings = w.HasRules
 	m.MaxLength = w.MaxLength
 	m.MaxBytes = w.MaxBytes
+	m.NoWorker = w.NoWorker
 	return m
 }
 

@@ -102,10 +102,13 @@ pub const FINISHED_AGE_MS_MIN: u64 = 60_000;
 /// deleted by then, so a retry could run it twice.
 pub const ID_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const QUEUES_MAX: usize = 100_000;
-/// Queues with their own metrics and charts. Each has eleven series.
+/// Queues with their own metrics and charts. Each has at most fifteen series.
 pub const QUEUES_MEASURED_MAX: usize = 200;
-/// Samples of those queues kept for charts. They cover ten minutes and take at most 2 MiB.
+/// Samples of those queues kept for charts, for the last ten minutes and the last day. They take at most 5 MiB.
 pub const QUEUES_SAMPLES_MAX: usize = 40;
+pub const QUEUES_DAY_SAMPLES_MAX: usize = 288;
+/// Pairs of a worker and a queue that the leader remembers. They take at most 4 MiB.
+pub const WORKERS_LISTED_MAX: usize = 10_000;
 /// Labels and trace of one task.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
 /// Memory overhead of a task with labels, a timeout, an expiration, a trace or progress.

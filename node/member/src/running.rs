@@ -168,7 +168,8 @@ impl Running {
             gauges.records.set(state.record_rows());
             gauges.record_bytes.set(state.record_bytes());
         });
-        let (scan, queues) = recent_stats::scan_queues(&self.state);
+        let (scan, mut queues) = recent_stats::scan_queues(&self.state);
+        self.service.check_workers(&mut queues);
         gauges.queues.set(scan.queues());
         gauges
             .oldest_available

@@ -139,4 +139,7 @@ features! {
     8 LostPayloads           "A task whose payload no member has intact is dead-lettered.";
     8 Workflows              "A task can require its children to succeed, and an action can apply to a whole workflow.";
     8 GroupRateLimits        "A queue can limit the rate of each group.";
+    8 KeptPayloads           "A queue can keep the payloads of completed tasks.";
+    8 AttemptStarts          "An attempt records its start and its worker.";
+    8 WorkerLists            "The leader lists workers, and has a day of samples of each queue.";
 }

@@ -2078,6 +2078,12 @@ pub struct Task {
     /// Whether the task runs only if all its children complete.
     #[prost(bool, tag = "33")]
     pub needs_success: bool,
+    /// Unix time in milliseconds at which the latest attempt started, if known.
+    #[prost(uint64, tag = "34")]
+    pub started_ms: u64,
+    /// Name of the worker of the latest attempt, once that has ended.
+    #[prost(string, tag = "35")]
+    pub last_worker: ::prost::alloc::string::String,
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
     #[prost(string, tag = "101")]
@@ -2101,6 +2107,12 @@ pub struct TaskError {
     pub failed_ms: u64,
     #[prost(string, tag = "2")]
     pub message: ::prost::alloc::string::String,
+    /// Unix time in milliseconds at which the attempt started, if known.
+    #[prost(uint64, tag = "3")]
+    pub started_ms: u64,
+    /// Name of the attempt's worker.
+    #[prost(string, tag = "4")]
+    pub worker: ::prost::alloc::string::String,
 }
 impl ::prost::Name for TaskError {
     const NAME: &'static str = "TaskError";
@@ -2707,6 +2719,11 @@ pub struct Filter {
     /// else its creation.
     #[prost(uint64, tag = "11")]
     pub before_ms: u64,
+    /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
+    ///
+    /// At most 256 bytes.
+    #[prost(string, tag = "12")]
+    pub payload_contains: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Filter {
     const NAME: &'static str = "Filter";
@@ -2745,6 +2762,10 @@ pub struct CountResponse {
     /// How many of them are unfinished.
     #[prost(uint64, tag = "2")]
     pub unfinished: u64,
+    /// Unix time in milliseconds. With it as the filter's before_ms, an action spares tasks that were created, failed or
+    /// finished after this count. 0 if the store cannot act on such a filter.
+    #[prost(uint64, tag = "3")]
+    pub before_ms: u64,
 }
 impl ::prost::Name for CountResponse {
     const NAME: &'static str = "CountResponse";
@@ -2775,7 +2796,7 @@ impl ::prost::Name for ListFailuresRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListFailuresResponse {
-    /// The 100 largest groups, most recent failure first.
+    /// The 100 largest groups, the largest first.
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<FailureGroup>,
     /// Number of failed tasks that are in none of these groups.
@@ -2792,13 +2813,13 @@ impl ::prost::Name for ListFailuresResponse {
         "/taskstore.v1.ListFailuresResponse".into()
     }
 }
-/// Failed tasks with the same last error, apart from ids and numbers.
+/// Failed tasks whose last errors have the same cause.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FailureGroup {
     /// Selects this group in a filter. It may change when the store is upgraded.
     #[prost(string, tag = "1")]
     pub fingerprint: ::prost::alloc::string::String,
-    /// The error in one line, with `*` in place of ids and numbers.
+    /// The error in one line, with `*` in place of its variable parts.
     #[prost(string, tag = "2")]
     pub pattern: ::prost::alloc::string::String,
     /// Number of tasks that wait for their next attempt.
@@ -2991,6 +3012,11 @@ pub struct ListRequest {
     /// List the most recently created tasks first.
     #[prost(bool, tag = "15")]
     pub newest_first: bool,
+    /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
+    ///
+    /// At most 256 bytes.
+    #[prost(string, tag = "16")]
+    pub payload_contains: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ListRequest {
     const NAME: &'static str = "ListRequest";
@@ -3006,11 +3032,14 @@ impl ::prost::Name for ListRequest {
 pub struct ListResponse {
     #[prost(message, repeated, tag = "1")]
     pub tasks: ::prost::alloc::vec::Vec<Task>,
-    /// Empty on the last page. Earlier pages can be short, but a page is empty only if no more tasks match.
+    /// Empty on the last page. Earlier pages can be short, and those of a payload search can be empty.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub revision: u64,
+    /// Progress of a payload search: roughly how much of the queue it has covered.
+    #[prost(uint32, tag = "4")]
+    pub searched_percent: u32,
 }
 impl ::prost::Name for ListResponse {
     const NAME: &'static str = "ListResponse";
@@ -3197,6 +3226,9 @@ pub struct ListQueuesRequest {
     /// Include samples from the last ten minutes. With more than 200 queues, only the busiest are sampled.
     #[prost(bool, tag = "5")]
     pub recent: bool,
+    /// Like `recent`, but for the last 24 hours. Older samples are five minutes apart. A page has at most 200 queues.
+    #[prost(bool, tag = "6")]
+    pub day: bool,
 }
 impl ::prost::Name for ListQueuesRequest {
     const NAME: &'static str = "ListQueuesRequest";
@@ -3247,6 +3279,9 @@ pub struct ListedQueue {
     /// Queue size limit; 0 means unlimited.
     #[prost(uint64, tag = "8")]
     pub max_bytes: u64,
+    /// Whether tasks are available, none is running, and no worker has claimed recently, although the queue is not paused.
+    #[prost(bool, tag = "9")]
+    pub no_worker: bool,
 }
 impl ::prost::Name for ListedQueue {
     const NAME: &'static str = "ListedQueue";
@@ -3273,6 +3308,11 @@ pub struct QueueSample {
     pub failed_total: u64,
     #[prost(uint64, tag = "6")]
     pub retryable: u64,
+    /// Attempts that have ended, and their total run time. Both restart from 0 when the member does.
+    #[prost(uint64, tag = "7")]
+    pub runs_total: u64,
+    #[prost(uint64, tag = "8")]
+    pub run_ms_total: u64,
 }
 impl ::prost::Name for QueueSample {
     const NAME: &'static str = "QueueSample";
@@ -3282,6 +3322,61 @@ impl ::prost::Name for QueueSample {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.QueueSample".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListWorkersRequest {
+    /// Empty means all namespaces.
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListWorkersRequest {
+    const NAME: &'static str = "ListWorkersRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListWorkersRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListWorkersRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListWorkersResponse {
+    /// One entry for each worker and queue, sorted by worker. At most 10,000.
+    #[prost(message, repeated, tag = "1")]
+    pub workers: ::prost::alloc::vec::Vec<ListedWorker>,
+}
+impl ::prost::Name for ListWorkersResponse {
+    const NAME: &'static str = "ListWorkersResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListWorkersResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListWorkersResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedWorker {
+    /// The name that the worker gives in its claims.
+    #[prost(string, tag = "1")]
+    pub worker: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub queue: ::prost::alloc::string::String,
+    /// Time since the worker's last claim began. It is listed until 30 seconds after that claim's wait would end.
+    #[prost(uint64, tag = "4")]
+    pub claimed_ago_ms: u64,
+}
+impl ::prost::Name for ListedWorker {
+    const NAME: &'static str = "ListedWorker";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListedWorker".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListedWorker".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3842,6 +3937,10 @@ pub struct QueueRules {
     /// At most 1 day.
     #[prost(uint64, tag = "15")]
     pub group_starts_per_ms: u64,
+    /// Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take only
+    /// spare storage, and are the first history to be evicted.
+    #[prost(bool, tag = "16")]
+    pub keep_payloads: bool,
 }
 impl ::prost::Name for QueueRules {
     const NAME: &'static str = "QueueRules";
@@ -4765,6 +4864,7 @@ pub mod bounds {
     pub const FILTER_LABELS_BYTES_MAX: usize = 128;
     pub const FILTER_GROUP_BYTES_MAX: usize = 128;
     pub const FILTER_ERROR_BYTES_MAX: usize = 256;
+    pub const FILTER_PAYLOAD_CONTAINS_BYTES_MAX: usize = 256;
     pub const ACT_IDS_MAX: usize = 1000;
     pub const GET_WAIT_MS_MAX: u64 = 60000;
     pub const LIST_PAGE_SIZE_MAX: u64 = 1000;
@@ -4773,6 +4873,7 @@ pub mod bounds {
     pub const LIST_KIND_BYTES_MAX: usize = 128;
     pub const LIST_GROUP_BYTES_MAX: usize = 128;
     pub const LIST_ERROR_BYTES_MAX: usize = 256;
+    pub const LIST_PAYLOAD_CONTAINS_BYTES_MAX: usize = 256;
     pub const GET_WORKFLOW_PAGE_SIZE_MAX: u64 = 1000;
     pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
     pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;

@@ -209,6 +209,9 @@ impl Requirements {
                 }
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
+            Request::ListWorkers(namespace) => {
+                self.require(permission, Scope::Queues(namespace.clone(), String::new()))
+            }
             Request::ListNamespaces { .. } => {
                 self.require(permission, Scope::Queues(None, String::new()))
             }

@@ -79,3 +79,11 @@ pub fn flatten(
 ) -> Result<Outcome, AttemptError> {
     Ok(outcome.map_err(stopping)??)
 }
+
+pub fn unreadable(error: std::io::Error) -> Error {
+    tracing::warn!(%error, "cannot read payloads");
+    unavailable(
+        UnavailableCause::NotReady,
+        "cannot read payloads: the member's disk is full",
+    )
+}

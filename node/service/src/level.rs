@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use taskstore_proto::v1::QueueRules;
 
-use crate::request::{Error, LocalRequest, Purpose, Request};
+use crate::request::{Error, ListQueues, LocalRequest, Purpose, Request, Samples};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
 use state::model::{Creation, Feature, Level, Name, Rejection, TaskId};
 use storage::shared_state::SharedState;
@@ -37,6 +37,11 @@ pub fn of_request(request: &Request) -> Level {
             Feature::Records.level()
         }
         Request::WriteEach(_) => Feature::CommandBatches.level(),
+        Request::ListWorkers(_)
+        | Request::ListQueues(ListQueues {
+            samples: Samples::Day,
+            ..
+        }) => Feature::WorkerLists.level(),
         Request::ListQueues(_) | Request::ListMembers => Feature::ClusterLists.level(),
         Request::ListSchedules(_) => Feature::Schedules.level(),
         // Older members return a decoding error, which the sender tolerates.
@@ -101,6 +106,10 @@ pub fn of_command(command: &Command) -> Level {
 fn of_settings(settings: QueueRules) -> Level {
     match settings {
         QueueRules {
+            keep_payloads: true,
+            ..
+        } => Feature::KeptPayloads.level(),
+        QueueRules {
             group_starts_max: 1..,
             ..
         }
@@ -114,6 +123,7 @@ fn of_settings(settings: QueueRules) -> Level {
         | QueueRules { max_bytes: 1.., .. } => Feature::QueueLimits.level(),
         QueueRules { ordered: true, .. } => Feature::FifoGroups.level(),
         QueueRules {
+            keep_payloads: false,
             group_starts_max: 0,
             group_starts_per_ms: 0,
             max_length: 0,

@@ -50,6 +50,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod ticker;
+mod workers;
 
 pub use self::backend::{AccessRules, Backend};
 pub use self::request::Origin;

@@ -1,27 +1,30 @@
 //! Serves reads from this member's state and payload store.
 
 mod records;
+mod repairs;
 
 use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use taskstore_proto::v1;
 use tokio::time::Instant;
 
 use self::records::{get_records, list_records};
+pub use self::repairs::Repairs;
 use crate::clock::now_ms;
-use crate::error::{AttemptError, unavailable};
+use crate::error::{AttemptError, unavailable, unreadable};
 use crate::gate::{Gate, RequestClass};
 use crate::pool::{Exhausted, Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use crate::recent_stats::RecentStats;
-use crate::repair::Repairs;
 use crate::request::{
     Error, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
 };
 use crate::searcher::Searcher;
+use crate::workers::Workers;
 use limits::{BATCH_BYTES_MAX, RESPONSE_ROW_BYTES};
 use state::State;
-use state::model::{Caller, Encoded, Permission, Rejection, TaskView};
+use state::model::{Caller, Encoded, Feature, Name, Permission, Rejection, TaskView};
 use state::query::{QueuePage, Search, TaskFilter};
 use storage::shared_state::SharedState;
 
@@ -30,6 +33,7 @@ pub struct Reader {
     pub state: Arc<SharedState>,
     pub gate: Arc<Gate>,
     pub recent: Arc<RecentStats>,
+    pub workers: Arc<Workers>,
     pub searcher: Arc<Searcher>,
     pub pool: Arc<Pool>,
     pub repairs: Arc<Repairs>,
@@ -74,13 +78,19 @@ impl Reader {
                 filter,
                 from,
                 page_size,
-                with_recent,
+                samples,
             }) => {
                 let QueuePage { mut queues, next } = self.state.read(|state| {
                     state.list_queues(by, filter, from, *page_size as usize, now_ms())
                 });
-                if *with_recent {
-                    self.recent.fill(&mut queues);
+                self.recent.fill(&mut queues, *samples);
+                // Below this level, the response would depend on the leader's release.
+                if self
+                    .state
+                    .read(State::feature_level)
+                    .has(Feature::WorkerLists)
+                {
+                    self.workers.fill(&mut queues, Instant::now());
                 }
                 let queues = queues.into_iter().map(Encoded).collect();
                 Ok(Response::Queues(queues, next))
@@ -106,6 +116,16 @@ impl Reader {
                     namespaces.into_iter().map(Encoded).collect(),
                     next,
                 ))
+            }
+            Request::ListWorkers(only) => {
+                let is_wanted = |namespace: &Name, queue: &Name| {
+                    only.as_ref().is_none_or(|only| only == namespace)
+                        && self
+                            .state
+                            .read(|state| state.may_read_queue(by, namespace, queue))
+                };
+                let workers = self.workers.list(Instant::now(), is_wanted);
+                Ok(Response::Workers(v1::ListWorkersResponse { workers }))
             }
             Request::GetRevision => Ok(Response::Revision(self.state.read(State::revision))),
             // Every member serves these itself.
@@ -143,11 +163,14 @@ impl Reader {
         full: bool,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
-        let mut page = self.searcher.page(search, size, full, deadline).await?;
+        let (mut page, percent) = self.searcher.page(search, size, full, deadline).await?;
         if full {
             self.attach_payloads(&mut page.tasks).await?;
         }
-        Ok(Response::Page(page))
+        Ok(match percent {
+            Some(percent) => Response::Searched(page, percent),
+            None => Response::Page(page),
+        })
     }
 
     /// Reserves memory for a response with these tasks and their payloads, unless it is small.
@@ -229,12 +252,4 @@ impl Reader {
         }
         Ok(())
     }
-}
-
-pub fn unreadable(error: std::io::Error) -> Error {
-    tracing::warn!(%error, "cannot read payloads");
-    unavailable(
-        UnavailableCause::NotReady,
-        "cannot read payloads: the member's disk is full",
-    )
 }

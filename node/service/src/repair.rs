@@ -12,14 +12,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::leader::Leader;
 use crate::metrics::Metrics;
 use crate::peer::query_member;
-use crate::request::{Request, Response};
+use crate::reader::Repairs;
+use crate::request::{PayloadCopy, Request, Response};
 use limits::{BATCH_ITEMS_MAX, PAYLOAD_BYTES_MAX};
 use state::commands::{Command, Outcome};
 use state::model::{Feature, PayloadFacts};
@@ -29,41 +28,6 @@ use storage::shared_state::SharedState;
 /// How often to look for damage that a backup or the scrub has found, and to ask peers again.
 const INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a request waits for the repair of its payloads.
-const WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// What a member has of a payload.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum PayloadCopy {
-    Intact(Bytes),
-    /// Its copy is damaged too, but it may still find another.
-    Searching,
-    Missing,
-}
-
-/// Connects the requests that need a payload with the job that repairs it.
-#[derive(Default)]
-pub struct Repairs {
-    wanted: Notify,
-    attempted: Notify,
-}
-
-impl Repairs {
-    /// Starts a repair at once, and waits a limited time for `is_done`.
-    pub async fn wait(&self, is_done: impl Fn() -> bool) {
-        self.wanted.notify_one();
-        let wait = async {
-            loop {
-                let attempted = self.attempted.notified();
-                if is_done() {
-                    return;
-                }
-                attempted.await;
-            }
-        };
-        let _ = timeout(WAIT_MAX, wait).await;
-    }
-}
 
 pub async fn copies(state: &SharedState, seqs: &[u64]) -> io::Result<Vec<PayloadCopy>> {
     let payloads = state.payloads_of(seqs.iter().copied()).await?;

@@ -1,10 +1,10 @@
 //! The service's requests, responses and errors. Peers exchange all but `Response` encoded with postcard, so
 //! fields and variants may only be appended.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use crate::repair::PayloadCopy;
 use state::commands::{Action, Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView,
@@ -92,6 +92,9 @@ pub enum Request {
     },
     /// Reads a member's own copies of payloads, by `seq`. Only peers send it.
     GetPayloads(Vec<u64>),
+    // From feature level 8 on:
+    /// `None` means all namespaces.
+    ListWorkers(Option<Name>),
     /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
     #[serde(skip)]
     GetRevision,
@@ -110,7 +113,15 @@ pub struct ListQueues {
     pub filter: QueueFilter,
     pub from: QueueCursor,
     pub page_size: u32,
-    pub with_recent: bool,
+    pub samples: Samples,
+}
+
+/// The first two variants have the encoding of the `bool` that earlier releases send.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Samples {
+    None,
+    Recent,
+    Day,
 }
 
 /// A request that the receiving member serves itself. It is never forwarded.
@@ -238,6 +249,7 @@ impl Request {
             Request::List(list) => Some(&list.namespace),
             Request::ListRecords(list) => Some(&list.namespace),
             Request::ListSchedules(list) => Some(&list.namespace),
+            Request::ListWorkers(namespace) => namespace.as_ref(),
             Request::ListQueues(list) => list.filter.namespace.as_ref(),
             Request::WriteRecords { write, .. } => Some(&write.namespace),
             Request::Local(LocalRequest::Changes { query, .. }) => Some(&query.namespace),
@@ -285,6 +297,15 @@ pub struct List {
     pub with_payload: bool,
 }
 
+/// What a member has of a payload.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum PayloadCopy {
+    Intact(Bytes),
+    /// Its copy is damaged too, but it may still find another.
+    Searching,
+    Missing,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub enum Response {
     Outcome(Outcome),
@@ -318,6 +339,9 @@ pub enum Response {
     EndedLeases(Vec<TaskId>),
     Payloads(Vec<PayloadCopy>),
     Workflow(Box<WorkflowPage>),
+    /// A page of a payload search, and its progress in percent.
+    Searched(TaskPage, u32),
+    Workers(v1::ListWorkersResponse),
     /// The queue afterwards, and how many of its tasks were deleted.
     QueueDeleted {
         outcome: Box<Outcome>,

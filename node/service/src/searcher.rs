@@ -1,5 +1,7 @@
 //! Runs searches on this member's state without stalling writes.
 
+mod payload_text;
+
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,17 +10,21 @@ use taskstore_proto::v1;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::error::RETRY_AFTER;
+use self::payload_text::PayloadText;
+use crate::error::{RETRY_AFTER, unreadable};
 use crate::request::Error;
 use limits::{BATCH_ITEMS_MAX, PAGE_SIZE_MAX};
 use state::State;
 use state::commands::Action;
-use state::model::TaskRow;
+use state::model::{Feature, TaskRow};
 use state::query::{Failures, Search, StepEnd, TaskPage, collect};
 use storage::shared_state::SharedState;
 
 /// After this time, a page that has some tasks is returned short.
 const PAGE_TIME: Duration = Duration::from_millis(500);
+
+/// A step of a payload search reads this much, and one more payload.
+const STEP_PAYLOAD_BYTES: usize = 1 << 20;
 
 pub struct Searcher {
     state: Arc<SharedState>,
@@ -32,25 +38,32 @@ impl Searcher {
         Searcher { state, turn }
     }
 
-    /// The page is empty only if no more tasks match.
+    /// The page is empty only if no more tasks match, or if it reports the progress of a payload search in percent.
     pub async fn page(
         &self,
         mut search: Search,
         size: u32,
         full: bool,
         deadline: Instant,
-    ) -> Result<TaskPage, Error> {
+    ) -> Result<(TaskPage, Option<u32>), Error> {
         let size = (size as usize).clamp(1, PAGE_SIZE_MAX);
         loop {
             let (mut found, until) = (Vec::new(), deadline.min(Instant::now() + PAGE_TIME));
             let end = self
                 .run(&mut search, until, |_, row| collect(&mut found, size, row))
-                .await;
+                .await?;
             let page = self
                 .state
                 .read(|state| state.page(&search, end, &found, full));
+            if !search.criteria.payload.is_empty() {
+                let percent = match page.next_after_seq {
+                    0 => 100,
+                    _ => self.state.read(|state| search.percent_done(state)),
+                };
+                return Ok((page, Some(percent)));
+            }
             if end == StepEnd::Finished || !page.tasks.is_empty() {
-                return Ok(page);
+                return Ok((page, None));
             }
             if Instant::now() >= deadline {
                 return Err(out_of_time());
@@ -64,7 +77,17 @@ impl Searcher {
         action: Option<Action>,
         deadline: Instant,
     ) -> Result<v1::CountResponse, Error> {
-        let mut count = v1::CountResponse::default();
+        let before_ms =
+            self.state.read(
+                |state| match state.feature_level().has(Feature::SearchActions) {
+                    true => state.wall_time_ms() + 1,
+                    false => 0,
+                },
+            );
+        let mut count = v1::CountResponse {
+            before_ms,
+            ..Default::default()
+        };
         let add = |state: &State, row: &TaskRow| {
             if action.is_none_or(|action| action.changes(state, row)) {
                 count.tasks += 1;
@@ -82,7 +105,7 @@ impl Searcher {
     ) -> Result<v1::ListFailuresResponse, Error> {
         // If there are too many distinct errors, the recent ones get groups.
         search.newest_first = true;
-        let mut failures = Failures::default();
+        let mut failures = Failures::new(search.criteria.fingerprint);
         self.for_each(search, deadline, |state, row| failures.add(state, row))
             .await?;
         Ok(self.state.read(|state| failures.finish(state)))
@@ -100,7 +123,7 @@ impl Searcher {
             true => collect(&mut found, BATCH_ITEMS_MAX, row),
             false => ControlFlow::Continue(()),
         };
-        match self.run(search, until, add).await {
+        match self.run(search, until, add).await? {
             StepEnd::Paused if found.is_empty() => Err(out_of_time()),
             end => Ok((found, end)),
         }
@@ -116,7 +139,7 @@ impl Searcher {
             visit(state, row);
             ControlFlow::Continue(())
         };
-        match self.run(&mut search, deadline, visit).await {
+        match self.run(&mut search, deadline, visit).await? {
             StepEnd::Finished => Ok(()),
             StepEnd::Stopped | StepEnd::Paused => Err(out_of_time()),
         }
@@ -127,17 +150,58 @@ impl Searcher {
         search: &mut Search,
         until: Instant,
         mut visit: impl FnMut(&State, &TaskRow) -> ControlFlow<()>,
-    ) -> StepEnd {
+    ) -> Result<StepEnd, Error> {
+        let text = Some(&search.criteria.payload).filter(|it| !it.is_empty());
+        let mut text = text.map(|it| PayloadText::new(it));
         loop {
             let _turn = self.turn.lock().await;
-            let end = self
-                .state
-                .read(|state| search.step(state, |row| visit(state, row)));
+            let end = match &mut text {
+                None => self
+                    .state
+                    .read(|state| search.step(state, |row| visit(state, row))),
+                Some(text) => Box::pin(self.payload_step(search, text, &mut visit)).await?,
+            };
             if end != StepEnd::Paused || Instant::now() >= until {
-                return end;
+                return Ok(end);
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    /// Reads the payloads of the next candidates, and does not hold the state meanwhile.
+    async fn payload_step(
+        &self,
+        search: &mut Search,
+        text: &mut PayloadText,
+        mut visit: impl FnMut(&State, &TaskRow) -> ControlFlow<()>,
+    ) -> Result<StepEnd, Error> {
+        let (mut position, mut candidates, mut bytes) = (search.filter.after_seq, Vec::new(), 0);
+        let add = |row: &TaskRow| {
+            if bytes > STEP_PAYLOAD_BYTES {
+                return ControlFlow::Break(());
+            }
+            bytes += row.payload_bytes as usize;
+            candidates.push(row.seq.0);
+            ControlFlow::Continue(())
+        };
+        let end = self.state.read(|state| search.step(state, add));
+        let payloads = self.state.payloads_of(candidates.iter().copied()).await;
+        let payloads = payloads.map_err(unreadable)?.into_iter();
+        let matches = Vec::from_iter(payloads.map(|it| it.is_some_and(|it| text.is_in(&it))));
+        Ok(self.state.read(|state| {
+            for (seq, is_match) in candidates.into_iter().zip(matches) {
+                let row = is_match.then(|| search.recheck(state, seq)).flatten();
+                if row.is_some_and(|row| visit(state, row).is_break()) {
+                    search.filter.after_seq = position;
+                    return StepEnd::Stopped;
+                }
+                position = seq;
+            }
+            match end {
+                StepEnd::Finished => StepEnd::Finished,
+                StepEnd::Stopped | StepEnd::Paused => StepEnd::Paused,
+            }
+        }))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::backend::{AccessRules, Backend};
 use crate::capacity;
 use crate::claims::Claims;
 use crate::clock::{self, Clock};
-use crate::error::{AttemptError, unavailable};
+use crate::error::{AttemptError, unavailable, unreadable};
 use crate::gate::{Facts, Gate, RequestClass};
 use crate::leader::{Leader, schedules};
 use crate::level::{self, LevelGate};
@@ -25,12 +25,13 @@ use crate::metrics::Metrics;
 use crate::peer::reservation::Reservation;
 use crate::pool::Pool;
 use crate::proposer::Proposer;
-use crate::reader::{Reader, unreadable};
+use crate::reader::Reader;
 use crate::recent_stats::{self, RecentStats};
 use crate::request::{Error, Origin, Request, Response, UnavailableCause};
 use crate::resources::{Capacity, Resources};
 use crate::router::Router;
 use crate::searcher::Searcher;
+use crate::workers::Workers;
 use crate::{peer, repair, ticker};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
@@ -89,9 +90,13 @@ impl Service {
             peers.clone(),
             3 * long_polls_max,
         );
-        let recent = Arc::new(RecentStats::default());
+        let (recent, workers) = (
+            Arc::new(RecentStats::default()),
+            Arc::new(Workers::default()),
+        );
         tokio::spawn(recent_stats::run(
             Arc::downgrade(&recent),
+            workers.clone(),
             Arc::downgrade(&state),
             own_report.clone(),
         ));
@@ -106,6 +111,7 @@ impl Service {
             state: state.clone(),
             gate: gate.clone(),
             recent,
+            workers,
             searcher: Arc::new(Searcher::new(state.clone())),
             pool: pool.clone(),
             repairs: Arc::default(),
@@ -185,6 +191,11 @@ impl Service {
     /// Up to a second old. `None` while the store has no budgets.
     pub fn capacity_status(&self) -> Option<v1::CapacityStatus> {
         self.leader.capacity.status()
+    }
+
+    /// Sets `no_worker`, which only the leader knows.
+    pub fn check_workers(&self, queues: &mut [v1::ListedQueue]) {
+        self.leader.reader.workers.fill(queues, Instant::now());
     }
 
     pub fn waiters(&self) -> u64 {

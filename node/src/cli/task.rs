@@ -3,12 +3,15 @@
 mod actions;
 mod args;
 mod filter;
+mod rerun;
 mod show;
 mod version;
 mod wait_reason;
 
 pub use self::filter::state_parser;
 pub use self::show::state_name;
+
+use std::io::IsTerminal;
 
 use taskstore_api::v1;
 
@@ -54,6 +57,7 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             store.call(it.message(namespace)?, print).await?;
         }
         Action::Retry(on) => actions::run(store, on, v1::Action::Run).await?,
+        Action::Rerun { id, payload } => rerun::run(store, id, payload).await?,
         Action::Cancel(on) => actions::run(store, on, v1::Action::Cancel).await?,
         Action::Delete(on) => actions::run(store, on, v1::Action::Delete).await?,
         Action::Get { of, full } => {
@@ -72,9 +76,11 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             filter,
         } => {
             let what = describe(store, "failed tasks", &queue, &filter);
+            let filter = filter.message(queue);
+            version::check_payload_search(store, &filter).await?;
             let request = v1::ListFailuresRequest {
                 namespace: namespace.clone(),
-                filter: Some(filter.message(queue)),
+                filter: Some(filter),
             };
             let failures = version::explain(client.call(request).await, "`task failures`")?;
             store.print(&failures, |it| print_failures(it, &columns, &what));
@@ -107,6 +113,7 @@ async fn list(store: &Session, list: List) -> anyhow::Result<()> {
         before_ms: filter.before_ms,
         error: filter.error,
         fingerprint: filter.fingerprint,
+        payload_contains: filter.payload_contains,
         newest_first: list.newest_first,
         page_size: list.page_size,
         page_token: list.page_token,
@@ -114,8 +121,11 @@ async fn list(store: &Session, list: List) -> anyhow::Result<()> {
         min_revision: None,
     };
     let mut page = store.client.list(request.clone()).await?;
-    // An older store ends a page after one scan, even if it has found nothing.
+    // A payload search ends a page early, and so does an older store, even if it has found nothing.
     while page.tasks.is_empty() && !page.next_page_token.is_empty() {
+        if !request.payload_contains.is_empty() && std::io::stderr().is_terminal() {
+            eprint!("searched {}%\r", page.searched_percent);
+        }
         request.page_token = page.next_page_token;
         page = store.client.list(request.clone()).await?;
     }

@@ -11,8 +11,9 @@ use super::background::blocking;
 use super::codec;
 use super::log::disk::Disk;
 use super::log_store::LogStore;
-use super::machine::{ENTRIES_PER_LOCK, decode};
+use super::machine::ENTRIES_PER_LOCK;
 use super::shared_state::SharedState;
+use super::shared_state::decode;
 
 /// Purges the log up to the newest snapshot. If that is not enough, applies the committed entries, takes a new snapshot
 /// and purges again. A failed snapshot is only logged, because Raft's first entries may still fit.

@@ -21,7 +21,7 @@ use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use super::files::corrupt;
 use super::log::disk::Disk;
 use super::log_store::LogStore;
-use super::shared_state::{Decoded, DecodedEntry, SharedState};
+use super::shared_state::{SharedState, decode};
 use super::snapshot::SnapshotHandle;
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 use limits::APPEND_BYTES_MAX;
@@ -209,29 +209,6 @@ pub fn with_meta(handle: SnapshotHandle) -> io::Result<SnapshotOf<TypeConfig, Sn
     Ok(Snapshot {
         meta,
         snapshot: handle,
-    })
-}
-
-/// Decodes an entry. An entry that cannot be decoded was written by a newer build. Skipping it would make
-/// this member's state differ from the others', so it is an error.
-pub(super) fn decode(entry: Entry) -> io::Result<DecodedEntry> {
-    let content = match entry.payload {
-        EntryPayload::Blank => Decoded::Blank,
-        EntryPayload::Membership(membership) => Decoded::Membership(membership),
-        EntryPayload::Normal(bytes) => {
-            let unknown = |what| corrupt(format!("cannot decode entry {}: {what}", entry.log_id));
-            match postcard::take_from_bytes(&bytes.0) {
-                Ok((commands, [])) => Decoded::Commands(commands),
-                Ok((_, rest)) => {
-                    return Err(unknown(format!("{} trailing bytes", rest.len())));
-                }
-                Err(error) => return Err(unknown(error.to_string())),
-            }
-        }
-    };
-    Ok(DecodedEntry {
-        log_id: entry.log_id,
-        content,
     })
 }
 

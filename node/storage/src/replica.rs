@@ -13,9 +13,9 @@ use openraft::EntryPayload;
 
 use crate::files::{bail_corrupt, corrupt, free_bytes, paths_in};
 use crate::identity::Lineage;
-use crate::machine::decode;
 use crate::rewrite::RecoveredState;
 use crate::shared_state::AppliedState;
+use crate::shared_state::decode;
 use crate::snapshot::{Cleanup, Frozen, Position, Snapshots, Verification, file_name, scan};
 use crate::spill::Scratch;
 use crate::tiers::Tiers;

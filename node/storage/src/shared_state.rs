@@ -12,6 +12,7 @@ use openraft::storage::SnapshotMeta;
 use tokio::sync::{Notify, watch};
 
 mod applied;
+mod decode;
 mod install;
 mod payloads;
 mod repair;
@@ -23,6 +24,7 @@ mod tests;
 mod touched;
 
 pub use self::applied::AppliedState;
+pub(crate) use self::decode::{decode, payloads_of};
 pub use self::touched::Touched;
 use super::codec::{self, get_stored_membership};
 use super::files::corrupt;

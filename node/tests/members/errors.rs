@@ -46,7 +46,9 @@ fn a_task_reports_the_errors_of_its_last_attempts() {
     let shown = store.done(&["task", "get", "a"]);
     let shown = shown.lines().filter(|line| line.starts_with("error "));
     let shown: Vec<&str> = shown.collect();
-    let is_shown = |(line, cause): (&&str, &str)| line.ends_with(&format!("Z {cause}"));
+    let is_shown = |(line, cause): (&&str, &str)| {
+        line.contains("Z (after ") && line.ends_with(&format!(") {cause}"))
+    };
     assert!(
         shown.len() == 3 && shown.iter().zip(causes).all(is_shown),
         "{shown:?}"

@@ -9,6 +9,8 @@ async fn add(client: &TaskStoreClient, kind: &str, count: u32, error: &str, disc
     let task = v1::NewTask {
         kind: kind.into(),
         group: format!("of-{kind}"),
+        // Large enough for a search to take several steps.
+        payload: format!("{kind:>2000}@example.com").into(),
         ..Default::default()
     };
     let batch = v1::CreateBatchRequest {
@@ -62,6 +64,7 @@ async fn count(client: &TaskStoreClient, filter: &v1::Filter, action: v1::Action
 }
 
 async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) -> Vec<String> {
+    let is_payload_search = !filter.payload_contains.is_empty();
     let request = v1::ListRequest {
         namespace: "shop".into(),
         queue: filter.queue,
@@ -70,6 +73,7 @@ async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) 
         group: filter.group,
         error: filter.error,
         fingerprint: filter.fingerprint,
+        payload_contains: filter.payload_contains,
         since_ms: filter.since_ms,
         before_ms: filter.before_ms,
         page_size: 700,
@@ -78,7 +82,7 @@ async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) 
     };
     let mut ids = Vec::new();
     let add = |page: v1::ListResponse| {
-        assert!(!page.tasks.is_empty() || page.next_page_token.is_empty());
+        assert!(!page.tasks.is_empty() || page.next_page_token.is_empty() || is_payload_search);
         ids.extend(page.tasks.into_iter().map(|task| task.id));
     };
     client.pages(request, add).await.unwrap();
@@ -113,6 +117,14 @@ async fn lists_counts_and_actions_agree() {
     for (filter, expected) in [
         (new.clone(), (1_200, 600)),
         (filter(|it| it.error = "bOUNCED".into()), (30, 0)),
+        (
+            filter(|it| it.payload_contains = "OLD@example".into()),
+            (30, 0),
+        ),
+        (
+            filter(|it| it.payload_contains = "new@".into()),
+            (1_200, 600),
+        ),
         (filter(|it| it.error = "nothing".into()), (0, 0)),
         (filter(|it| it.kind = "waiting".into()), (5, 5)),
         (filter(|it| it.group = "of-old".into()), (30, 0)),

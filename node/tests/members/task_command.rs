@@ -1,6 +1,5 @@
 //! Tests the filters, failure groups and bulk actions of `taskstore task`.
 
-use serde_json::json;
 use taskstore_api::v1::{self, settle::Action};
 
 use crate::support::{Store, TASKSTORE, claim, complete, lease_of, stats};
@@ -104,6 +103,43 @@ async fn three_commands_retry_exactly_the_failures_of_a_deploy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_completed_task_is_found_by_its_payload_and_run_again() {
+    let store = Store::start();
+    let run = |line: &str| store.line(&format!("-n shop {line}"));
+    let complete = |id: &str| {
+        run(&format!(
+            "task create mail --id {id} --kind welcome --payload Ada@{id}"
+        ))
+        .ok();
+        let token = &run("task claim mail --worker pod-1 --json").json()["tasks"][0]["lease_token"];
+        run(&format!(
+            "task complete {id} --token {}",
+            token.as_str().unwrap()
+        ))
+        .ok();
+    };
+    complete("dropped");
+    run("queue set mail --keep-payloads true").ok();
+    complete("kept");
+    assert_eq!(ids(&store, "--payload-contains ada@"), ["kept"]);
+    let shown = run("task get kept").ok();
+    assert!(
+        shown.contains("pod-1") && shown.contains("run_time"),
+        "{shown}"
+    );
+    run("task rerun dropped").assert_failed("no longer stored");
+    run("task rerun kept").ok();
+    run("task rerun dropped --payload Bob").ok();
+    for text in ["ada@kept", "bob"] {
+        let found = ids(
+            &store,
+            &format!("--state available --kind welcome --payload-contains {text}"),
+        );
+        assert_eq!(found.len(), 1, "{text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_filter_selects_the_same_tasks_in_every_command() {
     let store = Store::start();
     run_one_of_each(&store).await;
@@ -130,10 +166,13 @@ async fn a_filter_selects_the_same_tasks_in_every_command() {
         ));
         assert_eq!(count["tasks"], expected.len(), "{filter}");
     }
-    assert_eq!(
-        json("retry --queue mail --dry-run"),
-        json!({"tasks": 1, "unfinished": 0})
+    let retry = store.line("-n shop task retry --queue mail --dry-run");
+    assert!(
+        retry.err.contains("1 retrying tasks are left out"),
+        "{}",
+        retry.err
     );
+    assert_eq!(retry.ok(), "1 would change, 0 of them unfinished\n");
     for flags in [
         "bug-0 --dry-run",
         "bug-0 --error x",

@@ -2643,7 +2643,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Count"));
             self.inner.unary(req, path, codec).await
         }
-        /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+        /// Groups a queue's retrying and dead-lettered tasks by the cause of their last error.
         pub async fn list_failures(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListFailuresRequest>,
@@ -2716,6 +2716,31 @@ pub mod tasks_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "ListQueues"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the workers that have recently claimed from each queue, including idle ones.
+        pub async fn list_workers(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ListWorkersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListWorkersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Tasks/ListWorkers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Tasks", "ListWorkers"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the status of every cluster member. Works without a leader.
@@ -2895,7 +2920,7 @@ pub mod tasks_server {
         > {
             Err(tonic::Status::unimplemented("count is not implemented"))
         }
-        /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+        /// Groups a queue's retrying and dead-lettered tasks by the cause of their last error.
         async fn list_failures(
             &self,
             request: tonic::Request<crate::v1::ListFailuresRequest>,
@@ -2921,6 +2946,16 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ListQueuesResponse>,
             tonic::Status,
         >;
+        /// Lists the workers that have recently claimed from each queue, including idle ones.
+        async fn list_workers(
+            &self,
+            request: tonic::Request<crate::v1::ListWorkersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListWorkersResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("list_workers is not implemented"))
+        }
         /// Returns the status of every cluster member. Works without a leader.
         async fn list_members(
             &self,
@@ -3869,6 +3904,51 @@ pub mod tasks_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListQueuesSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Tasks/ListWorkers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListWorkersSvc<T: Tasks>(pub Arc<T>);
+                    impl<
+                        T: Tasks,
+                    > tonic::server::UnaryService<crate::v1::ListWorkersRequest>
+                    for ListWorkersSvc<T> {
+                        type Response = crate::v1::ListWorkersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ListWorkersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tasks>::list_workers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListWorkersSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

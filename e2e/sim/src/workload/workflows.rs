@@ -30,6 +30,7 @@ impl Client {
     async fn run_workflow(&self, name: &str) -> Result<(), CallError> {
         let rules = Some(v1::QueueRules {
             group_starts_max: STARTS_MAX,
+            keep_payloads: true,
             group_starts_per_ms: PERIOD.as_millis() as u64,
             ..Default::default()
         });

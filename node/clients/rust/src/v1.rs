@@ -116,6 +116,11 @@ impl crate::method::Paged for ListQueuesRequest {
     fn page_token(&mut self) -> &mut String { &mut self.page_token }
     fn next(page: &ListQueuesResponse) -> &str { &page.next_page_token }
 }
+impl crate::method::Method for ListWorkersRequest {
+    type Answer = ListWorkersResponse;
+    const PATH: &str = "/taskstore.v1.Tasks/ListWorkers";
+    const CHANGES: bool = false;
+}
 impl crate::method::Method for ListMembersRequest {
     type Answer = ListMembersResponse;
     const PATH: &str = "/taskstore.v1.Tasks/ListMembers";
@@ -272,7 +277,7 @@ impl crate::TaskStoreClient {
     pub async fn count(&self, request: CountRequest) -> Result<CountResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+    /// Groups a queue's retrying and dead-lettered tasks by the cause of their last error.
     pub async fn list_failures(&self, request: ListFailuresRequest) -> Result<ListFailuresResponse, crate::CallError> {
         self.call(request).await
     }
@@ -282,6 +287,10 @@ impl crate::TaskStoreClient {
     }
     /// Lists queues with their task counts, sorted by name. Paginated.
     pub async fn list_queues(&self, request: ListQueuesRequest) -> Result<ListQueuesResponse, crate::CallError> {
+        self.call(request).await
+    }
+    /// Lists the workers that have recently claimed from each queue, including idle ones.
+    pub async fn list_workers(&self, request: ListWorkersRequest) -> Result<ListWorkersResponse, crate::CallError> {
         self.call(request).await
     }
     /// Returns the status of every cluster member. Works without a leader.

@@ -174,6 +174,12 @@ impl Tasks for MockMember {
     async fn get_workflow(&self, _: Request<v1::GetWorkflowRequest>) -> GrpcResult<v1::Workflow> {
         unimplemented()
     }
+    async fn list_workers(
+        &self,
+        _: Request<v1::ListWorkersRequest>,
+    ) -> GrpcResult<v1::ListWorkersResponse> {
+        unimplemented()
+    }
     async fn list_failures(
         &self,
         _: Request<v1::ListFailuresRequest>,

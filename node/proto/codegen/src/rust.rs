@@ -12,12 +12,13 @@ use crate::{limits, schema};
 const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
 /// Service methods that the first release lacks. They have a default body, so that older implementations compile.
-const ADDED: [&str; 11] = [
+const ADDED: [&str; 12] = [
     "check_leases",
     "count",
     "delete_namespace",
     "find_predecessors",
     "get_workflow",
+    "list_workers",
     "list_failures",
     "list_namespaces",
     "promote",

@@ -141,6 +141,10 @@ operations! {
             let filter = list.filter.clone();
             (Request::ListQueues(list), move |response| responses::list_queues(response, &filter))
         };
+    ListWorkersRequest -> ListWorkersResponse, Read,
+        GET "/v1/namespaces/{namespace}/workers",
+        GET "/v1/workers"
+        => |request, _| (Request::ListWorkers(tasks::any_namespace(&request.namespace)?), responses::list_workers);
     ListMembersRequest -> ListMembersResponse, Read,
         GET "/v1/members"
         => |_request, _| (Request::ListMembers, responses::list_members);

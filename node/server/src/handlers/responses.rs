@@ -209,7 +209,10 @@ pub fn workflow(response: Response, query: &WorkflowQuery) -> ApiResult<v1::Work
 }
 
 pub fn list(response: Response, search: &Search) -> ApiResult<v1::ListResponse> {
-    let page = expect_response!(response, Response::Page(page) => page)?;
+    let (page, searched_percent) = match response {
+        Response::Searched(page, percent) => (page, percent),
+        response => (expect_response!(response, Response::Page(page) => page)?, 0),
+    };
     let next_page_token = match page.next_after_seq {
         0 => String::new(),
         after_seq => page_token::encode_tasks(after_seq, search),
@@ -218,6 +221,7 @@ pub fn list(response: Response, search: &Search) -> ApiResult<v1::ListResponse> 
         tasks: page.tasks.into_iter().map(|view| view.task).collect(),
         next_page_token,
         revision: page.revision,
+        searched_percent,
     })
 }
 
@@ -247,6 +251,10 @@ pub fn list_queues(response: Response, filter: &QueueFilter) -> ApiResult<v1::Li
         queues: queues.into_iter().map(|queue| queue.0).collect(),
         next_page_token: next.unwrap_or_default(),
     })
+}
+
+pub fn list_workers(response: Response) -> ApiResult<v1::ListWorkersResponse> {
+    expect_response!(response, Response::Workers(workers) => workers)
 }
 
 pub fn list_members(response: Response) -> ApiResult<v1::ListMembersResponse> {

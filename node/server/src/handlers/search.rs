@@ -24,6 +24,7 @@ pub fn list(request: v1::ListRequest) -> Prepared<impl MapResponse<v1::ListRespo
         fingerprint: request.fingerprint,
         since_ms: request.since_ms,
         before_ms: request.before_ms,
+        payload_contains: request.payload_contains,
         finished_from_ms: 0,
         finished_before_ms: 0,
     };
@@ -174,10 +175,7 @@ fn parse(
     at.filter_time_ms("finished_before_ms", filter.finished_before_ms)?;
     let fingerprint = Fingerprint::parse(&filter.fingerprint);
     if fingerprint.is_none() && !filter.fingerprint.is_empty() {
-        let constraint = format!(
-            "must be the {} hexadecimal digits of a failure group",
-            Fingerprint::DIGITS
-        );
+        let constraint = "must be that of a failure group, which starts with 12 hexadecimal digits";
         return Err(at.invalid("fingerprint", constraint).into());
     }
     let criteria = Criteria {
@@ -186,6 +184,7 @@ fn parse(
         fingerprint,
         since_ms: filter.since_ms,
         before_ms: filter.before_ms,
+        payload: filter.payload_contains.to_ascii_lowercase(),
     };
     let states = match &filter.states[..] {
         // A task keeps its error while it runs again, and after it has succeeded.

@@ -6,7 +6,7 @@ use taskstore_wire::v1;
 use super::{local_read, or_default, or_new_id, page_size, page_token, queue_name, records};
 use crate::error::ApiResult;
 use limits::*;
-use service::request::{ListQueues, LocalRequest, Request};
+use service::request::{ListQueues, LocalRequest, Request, Samples};
 use state::commands::{Claim, Command, Extend, HeldLease, Lease, Settle, SettleAction};
 use state::model::{Token, failure};
 use state::query::{QueueCursor, QueueFilter};
@@ -181,24 +181,33 @@ pub fn queue_stats(request: v1::QueueStatsRequest) -> ApiResult<Request> {
     Ok(local_read(stats, request.min_revision, 0))
 }
 
+/// `None` means all namespaces.
+pub fn any_namespace(namespace: &str) -> ApiResult<Option<state::model::Name>> {
+    match namespace {
+        "" => Ok(None),
+        namespace => Ok(Some(REQUEST.name("namespace", namespace)?)),
+    }
+}
+
 pub fn list_queues(request: v1::ListQueuesRequest) -> ApiResult<ListQueues> {
-    let namespace = match request.namespace.as_str() {
-        "" => None,
-        namespace => Some(REQUEST.name("namespace", namespace)?),
-    };
     let filter = QueueFilter {
-        namespace,
+        namespace: any_namespace(&request.namespace)?,
         prefix: request.prefix,
     };
     let from = match request.page_token.as_str() {
         "" => QueueCursor::default(),
         token => page_token::decode_queues(token, &filter)?,
     };
+    let (samples, page_size_max) = match (request.day, request.recent) {
+        (true, _) => (Samples::Day, limits::QUEUES_MEASURED_MAX as u32),
+        (false, true) => (Samples::Recent, u32::MAX),
+        (false, false) => (Samples::None, u32::MAX),
+    };
     Ok(ListQueues {
         filter,
         from,
-        page_size: page_size(request.page_size),
-        with_recent: request.recent,
+        page_size: page_size(request.page_size).min(page_size_max),
+        samples,
     })
 }
 

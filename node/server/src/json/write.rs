@@ -169,7 +169,7 @@ mod tests {
         let expected = json!({
             "namespace": "", "queue": "", "states": ["RUNNING", "AVAILABLE", 99],
             "page_size": 7, "page_token": "", "labels": [], "kind": "", "group": "", "error": "",
-            "fingerprint": "", "since_ms": 0, "before_ms": 0, "newest_first": false,
+            "fingerprint": "", "since_ms": 0, "before_ms": 0, "newest_first": false, "payload_contains": "",
         });
         assert_eq!(to_json("ListRequest", list.encode_to_vec()), expected);
         // Releasing a record lease returns no task state.

@@ -47,15 +47,25 @@ export const get = (route, query = {}, signal) => request(route + queryString(qu
 export const post = (route, body = {}, signal) =>
   request(route, { method: "POST", body: JSON.stringify(body), signal });
 
+/** @type {<T>(route: string, body: object) => Promise<T>} */
+export const put = (route, body) => request(route, { method: "PUT", body: JSON.stringify(body) });
+
+/** @type {<T>(route: string) => Promise<T>} */
+export const remove = (route) => request(route, { method: "DELETE" });
+
 /**
  * Gets one page of the list `field` of the resource `parent`, or of the whole store if that is empty.
  * @type {<F extends keyof Listed>(parent: string, field: F, query: Query, signal?: AbortSignal) =>
  *   Promise<Page<Listed[F]>>}
  */
 export async function getPage(parent, field, query, signal) {
-  /** @type {{ [K in keyof Listed]: Listed[K][] } & { next_page_token: string }} */
+  /** @type {{ [K in keyof Listed]: Listed[K][] } & { next_page_token: string, searched_percent?: number }} */
   const page = await get(parent ? `${parent}/${field}` : field, query, signal);
-  return { items: /** @type {Listed[typeof field][]} */ (page[field]), next: page.next_page_token };
+  return {
+    items: /** @type {Listed[typeof field][]} */ (page[field]),
+    next: page.next_page_token,
+    percent: page.searched_percent,
+  };
 }
 
 /** Returns the namespaces that have a queue. */

@@ -1,6 +1,6 @@
 // Draws queue histories as SVG.
 
-/** @import { Content, Handler, Metric, Sample } from "./types.js" */
+/** @import { Content, Counter, Handler, Metric, Sample } from "./types.js" */
 import { muted } from "./components.js";
 import { h, patch } from "./dom.js";
 import { MINUTE_MS, compact, duration, fieldLabel, number } from "./format.js";
@@ -13,20 +13,23 @@ import { sum } from "./states.js";
 
 // Charts use the shortest of these spans that fits their history.
 const CHART_SPANS_MS = [1, 2, 4, 10].map((minutes) => minutes * MINUTE_MS);
+const DAY_SPANS_MS = [...CHART_SPANS_MS, ...[1, 2, 6, 12, 24].map((hours) => hours * 60 * MINUTE_MS)];
 const CHART_STEPS = 60;
+// One step for each of the store's samples in a day, so that a short spike is drawn.
+const DAY_STEPS = 288;
 
 /**
  * Evenly spaced times that end at the newest sample, with their x positions in percent.
- * @type {(queueHistories: Sample[][]) => Axis}
+ * @type {(queueHistories: Sample[][], spans?: number[], steps?: number) => Axis}
  */
-function timeAxis(queueHistories) {
+function timeAxis(queueHistories, spans = CHART_SPANS_MS, steps = CHART_STEPS) {
   const end = Math.max(...queueHistories.map((history) => history[history.length - 1].time));
   const start = Math.min(...queueHistories.map((history) => history[0].time));
-  const span = CHART_SPANS_MS.find((span) => span >= end - start) ?? Math.max(...CHART_SPANS_MS);
-  const step = span / CHART_STEPS;
-  const points = Array.from({ length: CHART_STEPS + 1 }, (_, index) => ({
+  const span = spans.find((span) => span >= end - start) ?? Math.max(...spans);
+  const step = span / steps;
+  const points = Array.from({ length: steps + 1 }, (_, index) => ({
     time: end - span + index * step,
-    x: (100 * index) / CHART_STEPS,
+    x: (100 * index) / steps,
   }));
   return { span, points: points.filter(({ time }) => time > start - step) };
 }
@@ -128,20 +131,39 @@ function backlogSeries(queueHistories, points) {
   ];
 }
 
+/** @type {(queueHistories: Sample[][], axis: Axis, rateOf: (counter: Counter, time: number) => number) => Content} */
+function backlogAndRates(queueHistories, axis, rateOf) {
+  const rates = COUNTERS.map((counter) => {
+    const name = counter.replace("_total", "");
+    return { label: fieldLabel(name), style: name, values: axis.points.map(({ time }) => rateOf(counter, time)) };
+  });
+  return [chart("Backlog", axis, backlogSeries(queueHistories, axis.points)), chart("Tasks per minute", axis, rates)];
+}
+
 /**
  * Backlog and throughput, summed over the given queues.
  * @type {(queueHistories: Sample[][]) => Content}
  */
-export function charts(queueHistories) {
-  const axis = timeAxis(queueHistories);
-  const rates = COUNTERS.map((counter) => {
-    const name = counter.replace("_total", "");
-    /** @type {(point: Point) => number} */
-    const total = ({ time }) => sum(queueHistories, (history) => ratePerMinute(history, counter, time) ?? 0);
-    return { label: fieldLabel(name), style: name, values: axis.points.map(total) };
-  });
-  const backlog = chart("Backlog", axis, backlogSeries(queueHistories, axis.points));
-  return h("div", { class: "charts", "data-key": "charts" }, backlog, chart("Tasks per minute", axis, rates));
+export const recentCharts = (queueHistories) =>
+  backlogAndRates(queueHistories, timeAxis(queueHistories), (counter, time) =>
+    sum(queueHistories, (history) => ratePerMinute(history, counter, time) ?? 0),
+  );
+
+/**
+ * The same for up to a day, and the mean run time of the attempts that ended in each step.
+ * @type {(queueHistories: Sample[][]) => Content}
+ */
+export function dayCharts(queueHistories) {
+  const axis = timeAxis(queueHistories, DAY_SPANS_MS, DAY_STEPS);
+  const window = Math.max(MINUTE_MS, axis.span / DAY_STEPS);
+  /** @type {(metric: Metric, time: number) => number} */
+  const increase = (metric, time) =>
+    sum(queueHistories, (history) => valueAt(history, metric, time) - valueAt(history, metric, time - window));
+  const means = axis.points.map(({ time }) => increase("run_ms_total", time) / (increase("runs_total", time) || 1));
+  return [
+    backlogAndRates(queueHistories, axis, (counter, time) => (increase(counter, time) * MINUTE_MS) / window),
+    chart("Run time in ms", axis, [{ label: "Mean", style: "created", values: means }]),
+  ];
 }
 
 /** @type {(history: Sample[]) => Content} */

@@ -26,8 +26,8 @@ export const queueName = ({ namespace, queue }) => `${namespace}/${queue}`;
 /** @type {(task: Task) => string} */
 export const attempts = (task) => `${task.attempts} of ${task.attempts_max}`;
 
-/** @type {(text: string) => string} */
-export const preview = (text) => (text.length > PREVIEW_LENGTH ? `${text.slice(0, PREVIEW_LENGTH)}…` : text);
+/** @type {(text: string, max?: number) => string} */
+export const preview = (text, max = PREVIEW_LENGTH) => (text.length > max ? `${text.slice(0, max)}…` : text);
 
 /**
  * The line of an error that has its message. Python puts it after the stack trace, and other languages before.
@@ -78,6 +78,10 @@ export function byteSize(bytes) {
 
 /** @type {(text: string) => Uint8Array<ArrayBuffer>} */
 export const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
+/** @type {(text: string) => string} */
+export const toBase64 = (text) =>
+  btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 
 /**
  * Returns undefined if the bytes are not UTF-8.

@@ -23,13 +23,9 @@ export function needsHistory(queue) {
   return !last || Date.now() - last.time > HISTORY_GAP_MS;
 }
 
-/** @type {(queue: QueueId & { stats: Stats, recent?: QueueSample[] }) => Sample[]} */
-export function recordSample(queue) {
+/** @type {(history: Sample[], reported: QueueSample[]) => Sample[]} */
+function extend(history, reported) {
   const now = Date.now();
-  const name = queueName(queue);
-  const history = needsHistory(queue) ? [] : (histories.get(name) ?? []);
-  const current = { ...queue.stats, ago_ms: 0 };
-  const reported = history.length > 0 ? [current] : [...(queue.recent ?? []), current];
   for (const raw of reported) {
     const previous = history.at(-1);
     const sample = { ...raw, time: now - raw.ago_ms, raw };
@@ -39,12 +35,34 @@ export function recordSample(queue) {
       const base = previous ? previous[counter] - (hasRestarted ? 0 : previous.raw[counter]) : 0;
       sample[counter] = base + raw[counter];
     }
+    // These also restart when the member installs a snapshot.
+    for (const counter of /** @type {const} */ (["runs_total", "run_ms_total"])) {
+      sample[counter] = previous ? previous[counter] + Math.max(0, raw[counter] - previous.raw[counter]) : 0;
+    }
     history.push(sample);
   }
-  const kept = history.filter(({ time }) => now - time <= HISTORY_MS);
+  return history;
+}
+
+/** @typedef {QueueId & { stats: Stats, recent?: QueueSample[] }} Sampled */
+
+/**
+ * Only the store's own samples have run times.
+ * @type {(queue: Sampled) => QueueSample}
+ */
+const currentSample = ({ stats }) => ({ ...stats, ago_ms: 0, runs_total: 0, run_ms_total: 0 });
+
+/** @type {(queue: Sampled) => Sample[]} */
+export function recordSample(queue) {
+  const name = queueName(queue);
+  const history = needsHistory(queue) ? extend([], queue.recent ?? []) : (histories.get(name) ?? []);
+  const kept = extend(history, [currentSample(queue)]).filter(({ time }) => Date.now() - time <= HISTORY_MS);
   histories.set(name, kept);
   return kept;
 }
+
+/** @type {(queue: Sampled) => Sample[]} */
+export const wholeHistory = (queue) => extend([], [...(queue.recent ?? []), currentSample(queue)]);
 
 /**
  * Interpolates linearly between the two samples around `time`.

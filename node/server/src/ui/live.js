@@ -29,9 +29,25 @@ export function redraw() {
   if (mounted) patch(byId("view"), h("div", {}, mounted.render()));
 }
 
+let refreshes = 0;
+
 /** Reloads the view without waiting for the next poll. */
 export function refresh() {
+  refreshes += 1;
   for (const wake of wakers) wake();
+}
+
+/**
+ * An expensive load, such as a payload search, is repeated only after `refresh`.
+ * @type {(isExpensive: unknown, load: () => Promise<void>) => () => Promise<void>}
+ */
+export function polled(isExpensive, load) {
+  let loadedAt = -1;
+  return async () => {
+    const at = refreshes;
+    if (!isExpensive || loadedAt !== at) await load();
+    loadedAt = at;
+  };
 }
 
 /** @type {(url: string) => void} */

@@ -2,7 +2,7 @@
 
 /** @import { Column, Content, Page, Query } from "./types.js" */
 import { button, table } from "./components.js";
-import { refresh } from "./live.js";
+import { redraw, refresh } from "./live.js";
 
 const PAGE_SIZE = 50;
 
@@ -11,6 +11,11 @@ export class PagedList {
   /** @type {Page<T>[]} */
   #pages = [];
   #wanted = 1;
+  /**
+   * How much of the queue a payload search has covered.
+   * @type {number | undefined}
+   */
+  percent;
 
   /**
    * @param {string} name
@@ -36,6 +41,8 @@ export class PagedList {
       const page = await this.fetchPage({ page_size: PAGE_SIZE, page_token: next });
       next = page.next;
       if (page.items.length > 0 || !next) pages.push(page);
+      this.percent = page.percent;
+      if (page.percent) redraw();
     }
     if (wasLive === this.isLive()) this.#pages = pages;
   }

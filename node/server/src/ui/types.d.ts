@@ -20,7 +20,8 @@ export type QueueSample = Complete<v1.QueueSampleJson>;
 export type Schedule = Complete<v1.ScheduleJson>;
 export type StoredRecord = Complete<v1.RecordJson>;
 export type QueueId = { namespace: string; queue: string };
-export type Count = { tasks: number; unfinished: number };
+export type Count = { tasks: number; unfinished: number; before_ms?: number };
+export type ListedWorker = { worker: string; namespace: string; queue: string; claimed_ago_ms: number };
 
 export interface FailureGroup {
   fingerprint: string;
@@ -48,15 +49,16 @@ export interface Member {
 
 /** The items of each paginated list, by the field that holds them. */
 export type Listed = { queues: ListedQueue; tasks: Task; schedules: Schedule; records: StoredRecord };
-export type Page<T> = { items: T[]; next: string };
+export type Page<T> = { items: T[]; next: string; percent?: number };
 export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
-export type FilterField = "error" | "kind" | "labels" | "group" | "since" | "before" | "fingerprint";
+export type FilterField =
+  "error" | "payload_contains" | "kind" | "labels" | "group" | "since" | "before" | "fingerprint";
 /** A task filter as the URL has it. Times are in ISO 8601. */
 export type Filter = { state?: State } & Partial<Record<FilterField, string>>;
 
 export type Counter = "created_total" | "completed_total" | "failed_total";
-export type Metric = Counter | "available" | "retryable";
+export type Metric = Counter | "runs_total" | "run_ms_total" | "available" | "retryable";
 export type Sample = Record<Metric, number> & { time: number; raw: Record<Metric, number> };
 
 /** Falsy values are skipped, so `condition && content` works. */

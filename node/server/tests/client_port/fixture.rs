@@ -332,6 +332,9 @@ pub fn success(request: &Request) -> Response {
         Request::WithCaller { request, .. } => success(request),
         Request::GetTime => Response::Time { unix_ms: 1 },
         Request::GetPayloads(_) => Response::Payloads(Vec::new()),
+        Request::ListWorkers(_) => Response::Workers(v1::ListWorkersResponse {
+            workers: vec![Default::default()],
+        }),
         Request::GetBudgets => Response::Budgets(None),
         Request::ListNamespaces { .. } => Response::Namespaces(Vec::new(), None),
         Request::GetRevision => Response::Revision(1),

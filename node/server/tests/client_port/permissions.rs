@@ -101,8 +101,12 @@ fn needs(operation: &str, path: &str) -> Needs {
         "list" | "count" | "list_failures" | "queue_stats" | "get_queue" => {
             &[("Read", Resource::Queue)]
         }
-        "list_queues" if path.contains("{namespace}") => &[("Read", Resource::SomeQueue)],
-        "list_queues" | "list_namespaces" => &[("Read", Resource::QueuesOfAllNamespaces)],
+        "list_queues" | "list_workers" if path.contains("{namespace}") => {
+            &[("Read", Resource::SomeQueue)]
+        }
+        "list_queues" | "list_workers" | "list_namespaces" => {
+            &[("Read", Resource::QueuesOfAllNamespaces)]
+        }
         "list_members" => &[("Read", Resource::Store)],
         "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" => {
             &[("Manage", Resource::Queue)]

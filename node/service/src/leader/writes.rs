@@ -193,7 +193,9 @@ impl Leader {
         wait_ms: u64,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
-        let until = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
+        let now = Instant::now();
+        self.reader.workers.record(claim, wait_ms, now);
+        let until = deadline.min(now + Duration::from_millis(wait_ms));
         let result = self.claims.enter(claim.clone(), until)?;
         let grant = tokio::time::timeout_at(deadline, result).await;
         let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;

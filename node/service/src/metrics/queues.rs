@@ -31,7 +31,12 @@ fn named(view: &ListedQueue) -> [(&str, &str); 2] {
 /// Reads a gauge from a queue. `None` omits the series.
 type Reading = fn(&ListedQueue) -> Option<u64>;
 
-const GAUGES: [(&str, &str, Reading); 4] = [
+const GAUGES: [(&str, &str, Reading); 5] = [
+    (
+        "queue_no_worker",
+        "1 if a queue has available tasks but no worker; leader only",
+        |queue| Some(queue.no_worker.into()),
+    ),
     (
         "queue_oldest_available_seconds",
         "Age of a queue's oldest task that is waiting for a worker; leader only",
@@ -141,7 +146,7 @@ mod tests {
             assert!(text.lines().any(|found| found == line), "{line}:\n{text}");
         }
         let series = text.lines().filter(|line| line.contains(of_mail));
-        assert_eq!(series.count(), 13, "a limit that is not set has no series");
+        assert_eq!(series.count(), 14, "a limit that is not set has no series");
         metrics.set_queues(Vec::new());
         assert!(!metrics.text().contains("taskstore_queue_"));
     }

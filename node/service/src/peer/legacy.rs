@@ -116,6 +116,7 @@ pub fn read(response: PeerResponse) -> Result<Response, DecodeError> {
         PeerResponse::Time { unix_ms } => Response::Time { unix_ms },
         PeerResponse::Payloads(copies) => Response::Payloads(copies),
         PeerResponse::Workflow(page) => Response::Workflow(page),
+        PeerResponse::Workers(workers) => Response::Workers(workers.0),
         PeerResponse::Budgets(budgets) => Response::Budgets(budgets),
         PeerResponse::Namespaces(namespaces, next) => Response::Namespaces(namespaces, next),
         PeerResponse::Count(count) => Response::Count(count.0),

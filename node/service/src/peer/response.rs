@@ -4,8 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use crate::repair::PayloadCopy;
-use crate::request::{MemberView, Records, Response, Schedules};
+use crate::request::{MemberView, PayloadCopy, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{ByResource, Encoded, Name, TaskId, TaskView};
@@ -62,6 +61,7 @@ pub enum PeerResponse {
     },
     Payloads(Vec<PayloadCopy>),
     Workflow(Box<WorkflowPage>),
+    Workers(Encoded<v1::ListWorkersResponse>),
 }
 
 /// The format from feature level 5 on.
@@ -73,7 +73,8 @@ impl From<Response> for PeerResponse {
             Response::Acquired { written, lease_ms } => Self::Acquired { written, lease_ms },
             Response::Claimed(tasks) => Self::Claimed(tasks),
             Response::Task(task) => Self::Task(task),
-            Response::Page(page) => Self::Page(page),
+            Response::Page(page) | Response::Searched(page, _) => Self::Page(page),
+            Response::Workers(workers) => Self::Workers(Encoded(workers)),
             Response::Queue(queue) => Self::Queue(queue),
             Response::Queues(queues, next) => Self::Queues(queues, next),
             Response::Records(records) => Self::Records(records),

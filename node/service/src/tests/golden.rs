@@ -200,7 +200,7 @@ fn of_level_2(golden: &mut Golden) {
         filter,
         from: position.clone(),
         page_size: 3,
-        with_recent: true,
+        samples: crate::request::Samples::Recent,
     };
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);

@@ -148,6 +148,7 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
             completed_total: 4,
             failed_total: 5,
             retryable: 0,
+            ..Default::default()
         }],
         ..rest.clone()
     };

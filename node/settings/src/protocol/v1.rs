@@ -58,12 +58,16 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "run_ms_max", camel_name: "runMsMax", number: 31, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Timeout of each attempt; 0 means no timeout." },
         Field { name: "start_by_ms", camel_name: "startByMs", number: 32, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0 means never." },
         Field { name: "needs_success", camel_name: "needsSuccess", number: 33, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the task runs only if all its children complete." },
+        Field { name: "started_ms", camel_name: "startedMs", number: 34, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds at which the latest attempt started, if known." },
+        Field { name: "last_worker", camel_name: "lastWorker", number: 35, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the worker of the latest attempt, once that has ended." },
         Field { name: "traceparent", camel_name: "traceparent", number: 100, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "tracestate", camel_name: "tracestate", number: 101, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "TaskError", is_choice: false, about: "The error of a failed attempt.", fields: &[
         Field { name: "failed_ms", camel_name: "failedMs", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds at which the attempt failed." },
         Field { name: "message", camel_name: "message", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "started_ms", camel_name: "startedMs", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds at which the attempt started, if known." },
+        Field { name: "worker", camel_name: "worker", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the attempt's worker." },
     ] },
     Message { name: "CreateRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Namespace: 1 to 63 characters from A-Z a-z 0-9 _ . -, not starting with . or -." },
@@ -205,6 +209,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "fingerprint", camel_name: "fingerprint", number: 9, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Only tasks whose last error has this fingerprint, which identifies a failure group." },
         Field { name: "since_ms", camel_name: "sinceMs", number: 10, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure counts, or else its creation." },
         Field { name: "before_ms", camel_name: "beforeMs", number: 11, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or else its creation." },
+        Field { name: "payload_contains", camel_name: "payloadContains", number: 12, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 256)], about: "Only tasks whose payload is still stored and contains this text, ignoring ASCII case. At most 256 bytes." },
     ] },
     Message { name: "CountRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -214,18 +219,19 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "CountResponse", is_choice: false, about: "", fields: &[
         Field { name: "tasks", camel_name: "tasks", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "unfinished", camel_name: "unfinished", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "How many of them are unfinished." },
+        Field { name: "before_ms", camel_name: "beforeMs", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds. With it as the filter's before_ms, an action spares tasks that were created, failed or finished after this count. 0 if the store cannot act on such a filter." },
     ] },
     Message { name: "ListFailuresRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "filter", camel_name: "filter", number: 2, within: None, kind: Kind::Message(29), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListFailuresResponse", is_choice: false, about: "", fields: &[
-        Field { name: "groups", camel_name: "groups", number: 1, within: None, kind: Kind::Message(34), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The 100 largest groups, most recent failure first." },
+        Field { name: "groups", camel_name: "groups", number: 1, within: None, kind: Kind::Message(34), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The 100 largest groups, the largest first." },
         Field { name: "other_tasks", camel_name: "otherTasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of failed tasks that are in none of these groups." },
     ] },
-    Message { name: "FailureGroup", is_choice: false, about: "Failed tasks with the same last error, apart from ids and numbers.", fields: &[
+    Message { name: "FailureGroup", is_choice: false, about: "Failed tasks whose last errors have the same cause.", fields: &[
         Field { name: "fingerprint", camel_name: "fingerprint", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Selects this group in a filter. It may change when the store is upgraded." },
-        Field { name: "pattern", camel_name: "pattern", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The error in one line, with `*` in place of ids and numbers." },
+        Field { name: "pattern", camel_name: "pattern", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The error in one line, with `*` in place of its variable parts." },
         Field { name: "retryable", camel_name: "retryable", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks that wait for their next attempt." },
         Field { name: "discarded", camel_name: "discarded", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of dead-lettered tasks." },
         Field { name: "first_ms", camel_name: "firstMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the earliest known failure with this error." },
@@ -272,11 +278,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "since_ms", camel_name: "sinceMs", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure counts, or else its creation." },
         Field { name: "before_ms", camel_name: "beforeMs", number: 14, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or else its creation." },
         Field { name: "newest_first", camel_name: "newestFirst", number: 15, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "List the most recently created tasks first." },
+        Field { name: "payload_contains", camel_name: "payloadContains", number: 16, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 256)], about: "Only tasks whose payload is still stored and contains this text, ignoring ASCII case. At most 256 bytes." },
     ] },
     Message { name: "ListResponse", is_choice: false, about: "", fields: &[
         Field { name: "tasks", camel_name: "tasks", number: 1, within: None, kind: Kind::Message(1), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page. Earlier pages can be short, but a page is empty only if no more tasks match." },
+        Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page. Earlier pages can be short, and those of a payload search can be empty." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "searched_percent", camel_name: "searchedPercent", number: 4, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Progress of a payload search: roughly how much of the queue it has covered." },
     ] },
     Message { name: "GetWorkflowRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -327,6 +335,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_size", camel_name: "pageSize", number: 3, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Page size; 0 means 100. At most 1,000." },
         Field { name: "page_token", camel_name: "pageToken", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
         Field { name: "recent", camel_name: "recent", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Include samples from the last ten minutes. With more than 200 queues, only the busiest are sampled." },
+        Field { name: "day", camel_name: "day", number: 6, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Like `recent`, but for the last 24 hours. Older samples are five minutes apart. A page has at most 200 queues." },
     ] },
     Message { name: "ListQueuesResponse", is_choice: false, about: "", fields: &[
         Field { name: "queues", camel_name: "queues", number: 1, within: None, kind: Kind::Message(48), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -341,6 +350,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "has_rules", camel_name: "hasRules", number: 6, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the queue has non-default settings." },
         Field { name: "max_length", camel_name: "maxLength", number: 7, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue length limit; 0 means unlimited." },
         Field { name: "max_bytes", camel_name: "maxBytes", number: 8, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue size limit; 0 means unlimited." },
+        Field { name: "no_worker", camel_name: "noWorker", number: 9, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether tasks are available, none is running, and no worker has claimed recently, although the queue is not paused." },
     ] },
     Message { name: "QueueSample", is_choice: false, about: "", fields: &[
         Field { name: "ago_ms", camel_name: "agoMs", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Age of the sample." },
@@ -349,11 +359,25 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "completed_total", camel_name: "completedTotal", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "failed_total", camel_name: "failedTotal", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "retryable", camel_name: "retryable", number: 6, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "runs_total", camel_name: "runsTotal", number: 7, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Attempts that have ended, and their total run time. Both restart from 0 when the member does." },
+        Field { name: "run_ms_total", camel_name: "runMsTotal", number: 8, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+    ] },
+    Message { name: "ListWorkersRequest", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty means all namespaces." },
+    ] },
+    Message { name: "ListWorkersResponse", is_choice: false, about: "", fields: &[
+        Field { name: "workers", camel_name: "workers", number: 1, within: None, kind: Kind::Message(52), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "One entry for each worker and queue, sorted by worker. At most 10,000." },
+    ] },
+    Message { name: "ListedWorker", is_choice: false, about: "", fields: &[
+        Field { name: "worker", camel_name: "worker", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The name that the worker gives in its claims." },
+        Field { name: "namespace", camel_name: "namespace", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "queue", camel_name: "queue", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "claimed_ago_ms", camel_name: "claimedAgoMs", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Time since the worker's last claim began. It is listed until 30 seconds after that claim's wait would end." },
     ] },
     Message { name: "ListMembersRequest", is_choice: false, about: "", fields: &[
     ] },
     Message { name: "ListMembersResponse", is_choice: false, about: "", fields: &[
-        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(52), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(55), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedMember", is_choice: false, about: "", fields: &[
         Field { name: "id", camel_name: "id", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -426,12 +450,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "max_bytes", camel_name: "maxBytes", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does." },
         Field { name: "group_starts_max", camel_name: "groupStartsMax", number: 14, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000000)], about: "Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window. At most 1,000,000." },
         Field { name: "group_starts_per_ms", camel_name: "groupStartsPerMs", number: 15, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 86400000)], about: "Period of the rate limit per group. Defaults to 1 second. At most 1 day." },
+        Field { name: "keep_payloads", camel_name: "keepPayloads", number: 16, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take only spare storage, and are the first history to be evicted." },
     ] },
     Message { name: "Queue", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "paused", camel_name: "paused", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(60), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
+        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(63), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
         Field { name: "stats", camel_name: "stats", number: 5, within: None, kind: Kind::Message(45), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "GetQueueRequest", is_choice: false, about: "", fields: &[
@@ -441,7 +466,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "SetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(60), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(63), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "PauseQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -467,13 +492,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListNamespacesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(71), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(74), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedNamespace", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(75), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(75), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "history_bytes", camel_name: "historyBytes", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Finished tasks and error texts. They count against neither limit, and are evicted when the store needs space." },
     ] },
     Message { name: "NamespaceUsage", is_choice: false, about: "", fields: &[
@@ -496,7 +521,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "GetRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision of the snapshot." },
     ] },
     Message { name: "ListRecordsRequest", is_choice: false, about: "", fields: &[
@@ -508,19 +533,19 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 6, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "ListRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision at which this page was read. To watch the records, request changes after the first page's revision." },
     ] },
     Message { name: "WriteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "request_id", camel_name: "requestId", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Idempotency key: a retry with the same id within three minutes is applied once and gets the same response. Without one, a retry is a new transaction. At most 128 bytes, no control characters." },
-        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(79), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
-        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(81), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
+        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(82), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
+        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(84), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "How long to wait until the transaction can commit; 0 means respond immediately. At most 60,000 ms." },
     ] },
     Message { name: "Condition", is_choice: true, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(80), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(83), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
         Field { name: "lease", camel_name: "lease", number: 2, within: None, kind: Kind::Message(12), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The lease on a task or record is still held. Required to change a leased record." },
     ] },
     Message { name: "RecordIs", is_choice: false, about: "", fields: &[
@@ -528,11 +553,11 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Expected revision; 0 means that the record must not exist." },
     ] },
     Message { name: "Effect", is_choice: true, about: "", fields: &[
-        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(82), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(83), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(84), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(85), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(86), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(85), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(86), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(87), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(88), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(89), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "settle", camel_name: "settle", number: 6, within: None, kind: Kind::Message(19), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which commits progress atomically with the other effects." },
     ] },
     Message { name: "Put", is_choice: false, about: "Sets a record's value. The store keeps values in memory.", fields: &[
@@ -563,7 +588,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the transaction committed. If not, nothing changed: a condition failed, a record was leased by another holder, or a counter would have exceeded its limit." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Revision of everything that the transaction changed, and the token of each lease that it acquired." },
         Field { name: "added", camel_name: "added", number: 3, within: None, kind: Kind::Signed, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "New value of each counter." },
-        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(73), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
+        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
     ] },
     Message { name: "ChangesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -573,13 +598,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "after_key", camel_name: "afterKey", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The last_key from the previous response." },
     ] },
     Message { name: "ChangesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(90), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
+        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(93), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The after_revision for the next request." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether more changes are already available." },
         Field { name: "last_key", camel_name: "lastKey", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if the response ends between two changes with the same revision." },
     ] },
     Message { name: "Change", is_choice: false, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(73), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(76), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
         Field { name: "removed", camel_name: "removed", number: 2, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "Schedule", is_choice: false, about: "", fields: &[
@@ -627,7 +652,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListSchedulesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(91), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(94), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
 ];
@@ -650,9 +675,10 @@ pub static METHODS: &[Method] = &[
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/List", request: "ListRequest", is_read: true, about: "Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/GetWorkflow", request: "GetWorkflowRequest", is_read: true, about: "Returns the workflow that a task belongs to: the tasks that parent links connect. Its steps are paginated." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Count", request: "CountRequest", is_read: true, about: "Counts the tasks that match a filter. With an action, it is a dry run of that bulk action." },
-    Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListFailures", request: "ListFailuresRequest", is_read: true, about: "Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListFailures", request: "ListFailuresRequest", is_read: true, about: "Groups a queue's retrying and dead-lettered tasks by the cause of their last error." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/QueueStats", request: "QueueStatsRequest", is_read: true, about: "Returns a queue's task counts." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListQueues", request: "ListQueuesRequest", is_read: true, about: "Lists queues with their task counts, sorted by name. Paginated." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListWorkers", request: "ListWorkersRequest", is_read: true, about: "Lists the workers that have recently claimed from each queue, including idle ones." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListMembers", request: "ListMembersRequest", is_read: true, about: "Returns the status of every cluster member. Works without a leader." },
     Method { service: "Queues", path: "/taskstore.v1.Queues/Get", request: "GetQueueRequest", is_read: true, about: "Returns a queue's settings and task counts." },
     Method { service: "Queues", path: "/taskstore.v1.Queues/Set", request: "SetQueueRequest", is_read: false, about: "Replaces a queue's settings, creating the queue if necessary. Omitted settings revert to their defaults. A paused queue stays paused." },

@@ -6,9 +6,21 @@ use jiff::{Span, Timestamp, Zoned};
 #[error("must be a duration such as 24h, or a timestamp such as 2026-01-31T08:00Z")]
 pub struct InvalidTime;
 
-/// Parses a timestamp, or a duration before now, as Unix milliseconds.
+/// Parses a timestamp, a duration before now, or the most recent such time of day, as Unix milliseconds.
 pub fn parse_past(text: &str) -> Result<u64, InvalidTime> {
     parse_time(text, Span::negate)
+        .or_else(|invalid| time_of_day(text, &Zoned::now()).ok_or(invalid))
+}
+
+fn time_of_day(text: &str, now: &Zoned) -> Option<u64> {
+    let time = jiff::civil::Time::strptime("%H:%M", text).ok()?;
+    let today = now.with().time(time).build().ok()?;
+    let past = if today > *now {
+        today.yesterday().ok()?
+    } else {
+        today
+    };
+    past.timestamp().as_millisecond().try_into().ok()
 }
 
 /// Parses a timestamp, or a duration after now, as Unix milliseconds.
@@ -39,5 +51,13 @@ mod tests {
         assert!(now.contains(&(past + 3_600_000)) && now.contains(&(future - 3_600_000)));
         assert_eq!(parse_future("1970-01-01T00:01Z"), Ok(60_000));
         assert_eq!(parse_future("60000"), Err(InvalidTime));
+    }
+
+    #[test]
+    fn a_time_of_day_is_the_most_recent_one() {
+        let now = "1970-01-02T10:00[UTC]".parse().unwrap();
+        assert_eq!(time_of_day("9:00", &now), Some(33 * 3_600_000));
+        assert_eq!(time_of_day("14:00", &now), Some(14 * 3_600_000));
+        assert_eq!(time_of_day("14", &now), None);
     }
 }

@@ -23,6 +23,7 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         return by_id(store, on.ids, action).await;
     };
     let wide = on.filter.message(queue);
+    version::check_payload_search(store, &wide).await?;
     let mut filter = match on.include_unfinished {
         true => wide.clone(),
         false => with_finish_times(wide.clone(), action),
@@ -32,6 +33,10 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     }
     if action != Action::Run && filter.finished_from_ms > 0 && !is_finished_only(&wide) {
         report_spared(store, &wide, action).await;
+    }
+    let is_by_error = !(wide.error.is_empty() && wide.fingerprint.is_empty());
+    if action == Action::Run && wide.states.is_empty() && !is_by_error {
+        report_retrying(store, &wide).await;
     }
     if on.dry_run {
         let count = version::explain(count(store, &filter, action).await, "--dry-run")?;
@@ -114,6 +119,22 @@ async fn report_spared(store: &Session, wide: &v1::Filter, action: Action) {
     if spared > 0 {
         eprintln!(
             "--since spares {spared} unfinished tasks; --include-unfinished selects them too"
+        );
+    }
+}
+
+/// The web UI retries these too. Says nothing if they cannot be counted.
+async fn report_retrying(store: &Session, wide: &v1::Filter) {
+    let retrying = v1::Filter {
+        states: vec![TaskState::Retryable.into()],
+        ..wide.clone()
+    };
+    if let Ok(v1::CountResponse {
+        tasks: tasks @ 1.., ..
+    }) = count(store, &retrying, Action::Run).await
+    {
+        eprintln!(
+            "{tasks} retrying tasks are left out; --state retrying,dead-lettered selects them too"
         );
     }
 }

@@ -36,6 +36,13 @@ pub enum Action {
     /// Retry (redrive) discarded or cancelled tasks with their attempts reset, or run retrying and delayed tasks now.
     #[command(alias = "run", after_help = RETRY_HELP)]
     Retry(Targets),
+    /// Create a copy of a task, optionally with another payload. It has no parent, unique key, delay or expiration.
+    Rerun {
+        /// Task id.
+        id: String,
+        #[command(flatten)]
+        payload: Payload,
+    },
     /// Cancel tasks. A running task loses its lease.
     Cancel(Targets),
     /// Delete tasks in any state. Their ids can be reused.
@@ -52,7 +59,7 @@ pub enum Action {
     },
     /// List the tasks of a queue, in creation order.
     List(List),
-    /// Group a queue's retrying and dead-lettered tasks by error, most recent first.
+    /// Group a queue's retrying and dead-lettered tasks by cause, the largest group first.
     #[command(after_help = FAILURES_HELP)]
     Failures {
         /// Queue name.

@@ -26,7 +26,7 @@ pub struct Filter {
     /// Only tasks in this group.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
-    /// Only tasks that finished since then: an age such as 24h, or a timestamp such as 2026-01-31T08:00Z. For an
+    /// Only tasks that finished since then: an age such as 24h, a local time such as 14:00, or a timestamp such as 2026-01-31T08:00Z. For an
     /// unfinished task, its last failure counts, or else its creation. `cancel` and `delete` spare unfinished tasks
     /// unless you pass --include-unfinished.
     #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
@@ -37,6 +37,9 @@ pub struct Filter {
     /// Only tasks whose last error contains this text, ignoring ASCII case.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     error: Option<String>,
+    /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    payload_contains: Option<String>,
     /// Only tasks in this failure group, from `task failures`.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     fingerprint: Option<String>,
@@ -56,6 +59,7 @@ impl Filter {
             before_ms: time(self.before),
             error: self.error.unwrap_or_default(),
             fingerprint: self.fingerprint.unwrap_or_default(),
+            payload_contains: self.payload_contains.unwrap_or_default(),
             finished_from_ms: 0,
             finished_before_ms: 0,
         }

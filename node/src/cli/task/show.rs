@@ -94,6 +94,12 @@ pub fn print_task(task: &v1::Task, is_full: bool) {
     let mut lines = first.map(|(name, text)| (name.to_owned(), text)).to_vec();
     let others = fields(task).into_iter();
     lines.extend(others.filter(|(name, _)| !SUMMARIZED.contains(&name.as_str())));
+    if task.state() == v1::TaskState::Completed && task.started_ms > 0 {
+        lines.push((
+            "run_time".into(),
+            run_time(task.started_ms, task.finished_ms),
+        ));
+    }
     lines.extend(errors(task).map(|error| ("error".to_owned(), error)));
     lines.retain(is_set);
     print_lines(&lines);
@@ -149,8 +155,21 @@ pub fn print_failures(
 fn errors(task: &v1::Task) -> impl Iterator<Item = String> {
     let last = task.errors.is_empty().then(|| task.error.clone());
     let errors = task.errors.iter();
-    let errors = errors.map(|error| format!("{} {}", time(error.failed_ms), error.message));
+    let errors = errors.map(|error| match error.started_ms {
+        0 => format!("{} {}", time(error.failed_ms), error.message),
+        started_ms => {
+            let (failed, ran) = (time(error.failed_ms), run_time(started_ms, error.failed_ms));
+            let worker = Some(&error.worker).filter(|it| !it.is_empty());
+            let worker = worker.map_or_else(String::new, |it| format!(" on {it}"));
+            format!("{failed} (after {ran}{worker}) {}", error.message)
+        }
+    });
     last.into_iter().chain(errors)
+}
+
+fn run_time(started_ms: u64, ended_ms: u64) -> String {
+    let ms = ended_ms.saturating_sub(started_ms);
+    format!("{:#}", jiff::SignedDuration::from_millis(ms as i64))
 }
 
 /// Quotes an id for the shell, so that the line can be pasted into the next command.

@@ -10,9 +10,12 @@ use crate::cli::connection::Session;
 #[error("the store is too old for {0}; upgrade it first")]
 struct StoreTooOld(&'static str);
 
-/// Returns a flag whose field an older store does not know, if the filter has one.
+const PAYLOAD_FLAG: &str = "--payload-contains";
+
+/// Returns a flag whose field an older store does not know, if the filter has one. The newest goes first.
 pub fn new_flag(filter: &v1::Filter) -> Option<&'static str> {
     let flags = [
+        (PAYLOAD_FLAG, !filter.payload_contains.is_empty()),
         ("--group", !filter.group.is_empty()),
         ("--error", !filter.error.is_empty()),
         ("--fingerprint", !filter.fingerprint.is_empty()),
@@ -22,6 +25,14 @@ pub fn new_flag(filter: &v1::Filter) -> Option<&'static str> {
     flags
         .into_iter()
         .find_map(|(flag, is_set)| is_set.then_some(flag))
+}
+
+/// For calls that an older store may have, but without this field.
+pub async fn check_payload_search(store: &Session, filter: &v1::Filter) -> anyhow::Result<()> {
+    match filter.payload_contains.is_empty() {
+        true => Ok(()),
+        false => check_read(store, PAYLOAD_FLAG).await,
+    }
 }
 
 /// Names the feature in the error if the store lacks the call.
@@ -34,6 +45,13 @@ pub fn explain<T>(response: Result<T, CallError>, feature: &'static str) -> anyh
 
 /// Count is as new as the fields. A store that has it rejects an empty request, so nothing is scanned.
 pub async fn check_read(store: &Session, flag: &'static str) -> anyhow::Result<()> {
+    if flag == PAYLOAD_FLAG {
+        // It succeeds only at feature level 8, when no older member is left.
+        let request = v1::ListWorkersRequest {
+            namespace: store.namespace.clone(),
+        };
+        return explain(store.client.call(request).await, flag).map(drop);
+    }
     match store.client.count(v1::CountRequest::default()).await {
         Err(error) if error.code == Code::InvalidArgument => Ok(()),
         response => explain(response, flag).map(drop),

@@ -177,7 +177,7 @@ impl State {
         let rows = steps
             .iter()
             .filter_map(|seq| self.tables.tasks.get(*seq))
-            .filter(|row| row.payload().is_some());
+            .filter(|row| row.may_run());
         let demand = rows.fold(Demand::default(), |sum, row| {
             sum + self.demand_of_redrive(row)
         });

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::outcome::{Claimed, TaskRef};
 use crate::data::State;
 use crate::model::{
-    Feature, LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq, TaskRow, TaskState,
-    TaskView, Token, Turn, TurnRow,
+    AttemptStart, Feature, LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq,
+    TaskRow, TaskState, TaskView, Token, Turn, TurnRow,
 };
 use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
 
@@ -68,6 +68,12 @@ impl State {
         });
         let (now, token) = (self.now().lease_time_ms, self.new_token);
         let keeps_length = self.feature_level().has(Feature::ExtendByClaimLength);
+        let start = self.feature_level().has(Feature::AttemptStarts).then(|| {
+            Arc::new(AttemptStart {
+                started_ms: self.now().wall_time_ms,
+                worker: self.worker_names.get(&claim.worker),
+            })
+        });
         for (position, seq) in seqs.iter().enumerate() {
             let run_until_ms = self.start_attempt(*seq);
             let queue = self.update(*seq, |row| {
@@ -85,6 +91,7 @@ impl State {
                 let is_own = !keeps_length || granted_ms == row.lease_ms;
                 let history = row.history_mut();
                 history.token = token.0;
+                history.start.clone_from(&start);
                 history.phase = match is_own {
                     true => Phase::Running(running),
                     false => Phase::RunningFor(running, granted_ms),

@@ -29,6 +29,11 @@ impl State {
         let Some(row) = &mut self.tables.capacity else {
             return;
         };
+        let spare_bytes = row
+            .budgets
+            .storage
+            .bytes
+            .saturating_sub(totals[Resource::Storage as usize]);
         let smaller_bytes = row.budgets.memory.bytes.min(row.budgets.storage.bytes);
         let slack_bytes = SLACK_BYTES_MAX.min(smaller_bytes / 64);
         let mut excess_bytes = 0;
@@ -52,6 +57,19 @@ impl State {
         if excess_bytes > 0 && history_bytes > kept_bytes + slack_bytes {
             let wanted_bytes = history_bytes.saturating_sub(excess_bytes + slack_bytes);
             self.evict_down_to(wanted_bytes.max(kept_bytes));
+        }
+        if self.index.kept_payloads.bytes > spare_bytes {
+            self.evict_kept_payloads(spare_bytes);
+        }
+    }
+
+    fn evict_kept_payloads(&mut self, bytes_max: u64) {
+        for _ in 0..ROUND_ROWS_MAX {
+            let kept = &self.index.kept_payloads;
+            let Some(seq) = kept.next_to_evict().filter(|_| kept.bytes > bytes_max) else {
+                return;
+            };
+            self.drop_payload(seq);
         }
     }
 

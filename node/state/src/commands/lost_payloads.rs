@@ -4,10 +4,12 @@ use crate::data::State;
 use crate::model::{Phase, Seq, failure};
 
 impl State {
-    /// Does nothing if the task has no payload any more.
+    /// Does nothing if the task has no payload any more. A completed task stays completed.
     pub(super) fn lose_payload(&mut self, seq: Seq) {
-        if self.tables.payload(seq.0).is_none() {
-            return;
+        match self.tables.tasks.get(seq) {
+            Some(row) if row.may_run() => {}
+            Some(row) if row.payload().is_some() => return self.drop_payload(seq),
+            _ => return,
         }
         let finished_ms = self.now().wall_time_ms;
         let error_before = self.update(seq, |row| {

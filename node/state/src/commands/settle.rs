@@ -105,7 +105,12 @@ impl Settle {
             SettlePlan::New { seq, action } => (seq, action),
         };
         let (now, revision) = (state.now(), state.revision());
-        let backoff = state.settings_of(seq).backoff;
+        let settings = state.settings_of(seq);
+        // Without a storage budget, nothing would evict them.
+        let (backoff, keeps_payload) = (
+            settings.backoff,
+            settings.keep_payloads && state.tables.capacity.is_some(),
+        );
         let kind = kind(&action);
         let is_low_on_memory = state.index.result_bytes > state.limits.results_bytes_max / 2;
         let settled = state.update(seq, |row| {
@@ -114,7 +119,7 @@ impl Settle {
                 SettleKind::Release => None,
                 _ => row.history_mut().error.take(),
             };
-            settle_row(row, action, now, backoff, is_low_on_memory);
+            settle_row(row, action, now, backoff, is_low_on_memory, keeps_payload);
             let task_state = row.state();
             let history = row.history_mut();
             history.last_settle = Some(LastSettle {
@@ -128,7 +133,7 @@ impl Settle {
         let (queue, task_state, error_before) = settled.expect("the planned task exists");
         let failed = kind == SettleKind::Fail;
         if kind != SettleKind::Release {
-            state.record_outcome(seq, error_before, failed.then_some(now.wall_time_ms));
+            state.end_attempt(seq, error_before, failed);
         }
         if failed {
             state.totals(queue, |totals| totals.failed += 1);
@@ -297,15 +302,21 @@ fn settle_row(
     now: Now,
     backoff: Backoff,
     is_low_on_memory: bool,
+    keeps_payload: bool,
 ) {
     let (seq, is_final) = (row.seq, row.is_finished_by(&action));
+    let keeps_payload = keeps_payload && row.payload_bytes > 0;
     let history = row.history_mut();
     match action {
         SettleAction::Complete { result } => {
-            history.phase = Phase::Completed(Completion {
+            let done = Completion {
                 finished_ms: now.wall_time_ms,
                 result: Vec::from(result).into(),
-            });
+            };
+            history.phase = match keeps_payload {
+                true => Phase::CompletedWithPayload(done),
+                false => Phase::Completed(done),
+            };
         }
         SettleAction::Fail {
             mut error,

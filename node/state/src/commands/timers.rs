@@ -119,7 +119,7 @@ impl State {
             return;
         };
         if let Some(error_before) = error_before {
-            self.record_outcome(seq, error_before, Some(now.wall_time_ms));
+            self.end_attempt(seq, error_before, true);
         }
         self.totals(queue, |totals| totals.abandoned += 1);
     }

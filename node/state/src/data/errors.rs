@@ -1,17 +1,44 @@
 //! Keeps the errors of the last attempts of each task.
 
+use std::sync::Arc;
+
 use super::state::State;
-use crate::model::{AttemptError, Direction, ErrorsRow, Feature, Part, QueueId, Seq, WallTime};
+use crate::model::{
+    AttemptError, AttemptStart, Direction, ErrorsRow, Feature, Part, QueueId, Seq, WallTime,
+};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
 
 impl State {
-    /// Updates the error history after a failure at `failed_ms`, or after a completion. `before` is the task's previous
-    /// error.
+    /// Records that the task's attempt has failed or completed. `before` is the task's previous error.
+    pub(crate) fn end_attempt(&mut self, seq: Seq, before: Option<Box<str>>, failed: bool) {
+        let now_ms = self.now().wall_time_ms;
+        let row = self.tables.tasks.get(seq);
+        let started = row.and_then(|row| Some((row.queue, row.history().start.as_ref()?)));
+        if let Some((queue, start)) = started {
+            let runs = &mut self.index.queues[queue].runs;
+            runs.count += 1;
+            runs.total_ms += now_ms.since(start.started_ms);
+        }
+        let start = started.filter(|_| failed).map(|(_, start)| start.clone());
+        self.update_errors(seq, before, failed.then_some(now_ms), start);
+    }
+
+    /// Updates the error history after a change of the task's error that ends no attempt.
     pub(crate) fn record_outcome(
         &mut self,
         seq: Seq,
         before: Option<Box<str>>,
         failed_ms: Option<WallTime>,
+    ) {
+        self.update_errors(seq, before, failed_ms, None);
+    }
+
+    fn update_errors(
+        &mut self,
+        seq: Seq,
+        before: Option<Box<str>>,
+        failed_ms: Option<WallTime>,
+        start: Option<Arc<AttemptStart>>,
     ) {
         if !self.feature_level().has(Feature::ErrorHistory) {
             return;
@@ -25,6 +52,7 @@ impl State {
         errors.extend(failed_ms.map(|failed_ms| AttemptError {
             failed_ms,
             text: "".into(),
+            start,
         }));
         if errors.is_empty() {
             return;

@@ -83,10 +83,7 @@ impl State {
         while self.index.payload_bytes + payload_bytes > self.limits.payloads_bytes_max
             && let Some((_, seq)) = self.index.ended_with_payload.first().copied()
         {
-            self.update(seq, |row| {
-                let history = row.history_mut();
-                history.phase = history.phase.without_payload();
-            });
+            self.drop_payload(seq);
         }
     }
 }

@@ -102,6 +102,15 @@ impl Loader {
                 tables.errors.check_next(&row, has_task(row.seq))?;
                 state.set_errors(row.into_owned());
             }
+            Row::StartedErrors(row, starts) => {
+                tables.errors.check_next(&row, has_task(row.seq))?;
+                let mut row = row.into_owned();
+                for (error, start) in row.errors.iter_mut().zip(starts) {
+                    error.start = start;
+                    state.worker_names.share(&mut error.start);
+                }
+                state.set_errors(row);
+            }
             Row::Details(row) => {
                 tables.details.check_next(&row, has_task(row.seq))?;
                 state.insert_details(row.into_owned());

@@ -1,7 +1,7 @@
 //! Retains the results of children until their parent finishes, because it may read them. From feature level 5 on.
 
 use super::state::State;
-use crate::model::{Direction, Feature, Phase, Seq, TaskRow, TaskState};
+use crate::model::{Direction, Feature, Seq, TaskRow, TaskState};
 
 impl State {
     /// Exempts a completed child from retention while its parent is unfinished.
@@ -11,7 +11,7 @@ impl State {
             return;
         };
         if !self.feature_level().has(Feature::RetainChildResults)
-            || !matches!(row.history().phase, Phase::Completed(_))
+            || row.state() != TaskState::Completed
         {
             return;
         }
@@ -56,7 +56,7 @@ impl State {
     pub(crate) fn awaits_results(&self, seq: Seq) -> bool {
         let row = self.tables.tasks.get(seq);
         row.is_some_and(|row| {
-            row.finished_ms().is_none() || row.payload().is_some() && self.needs_success(seq)
+            row.finished_ms().is_none() || row.may_run() && self.needs_success(seq)
         })
     }
 }

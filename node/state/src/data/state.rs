@@ -9,7 +9,7 @@ use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
 use crate::model::{
     CapacityRow, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, QueueSettings, Seq,
-    SettingsRow, Token,
+    SettingsRow, Token, WorkerNames,
 };
 
 #[derive(Default)]
@@ -31,6 +31,7 @@ pub struct State {
     pub(crate) effects: Vec<PayloadEffect>,
     /// Parents that must follow a change of their children. Empty between changes.
     pub(crate) cascade: VecDeque<Seq>,
+    pub(crate) worker_names: WorkerNames,
     pub(crate) scratch: Vec<u8>,
 }
 

@@ -11,17 +11,20 @@ impl State {
         self.index.task(&self.tables.tasks, namespace, id)
     }
 
-    /// The total payload size of tasks that are unfinished or can be retried.
+    /// The total payload size of tasks that still have their payload.
     pub fn payload_bytes(&self) -> u64 {
         self.index.payload_bytes
     }
 
-    /// The payload size that counts against the limit. Payloads of discarded and cancelled tasks are evicted instead.
+    /// The payload size that counts against the limit. Payloads of finished tasks are evicted instead.
     pub fn unfinished_payload_bytes(&self) -> u64 {
         self.index.payload_bytes - self.index.ended_payload_bytes
     }
 
     pub(crate) fn insert(&mut self, mut row: TaskRow) {
+        if let Some(history) = &mut row.history {
+            self.worker_names.share(&mut history.start);
+        }
         let hash = row.rehash(&mut self.scratch);
         self.tables.tasks_hash = self.tables.tasks_hash.wrapping_add(hash);
         self.index.add(&row);
@@ -88,6 +91,14 @@ impl State {
         }
         self.update_overfull(queue);
         Some(changed)
+    }
+
+    /// The task must have finished.
+    pub(crate) fn drop_payload(&mut self, seq: Seq) {
+        self.update(seq, |row| {
+            let history = row.history_mut();
+            history.phase = history.phase.without_payload();
+        });
     }
 
     pub(crate) fn delete(&mut self, seq: Seq) {

@@ -3,13 +3,14 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AccessRow, CapacityRow, DetailsRow, ErrorsRow, GroupWindowRow, LinksRow, Name, NamespaceId,
-    Ownership, ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow, ScheduleRow, SealRow,
-    SettingsRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow, payload_hash,
+    AccessRow, AttemptStart, CapacityRow, DetailsRow, ErrorsRow, GroupWindowRow, LinksRow, Name,
+    NamespaceId, Ownership, ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow, ScheduleRow,
+    SealRow, SettingsRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -49,6 +50,8 @@ pub enum Row<'a> {
     Quotas(Cow<'a, Quotas>),
     // From feature level 8 on:
     GroupWindow(Cow<'a, GroupWindowRow>),
+    /// Has the start of each attempt. Loaded in one sequence with `Errors`.
+    StartedErrors(Cow<'a, ErrorsRow>, Vec<Option<Arc<AttemptStart>>>),
 }
 
 impl WriteRow {
@@ -61,7 +64,7 @@ impl WriteRow {
 }
 
 impl Row<'_> {
-    /// The payload stored alongside this row. Only tasks that can still run have one.
+    /// The payload stored alongside this row. Only tasks have one.
     pub fn payload(&self) -> Option<PayloadFacts> {
         match self {
             Row::Task(row) => row.payload(),

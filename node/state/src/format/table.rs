@@ -59,8 +59,28 @@ keyed! {
     GroupWindow: GroupWindowRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Parent: ParentRow, Seq = |row| row.seq;
     Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
-    Errors: ErrorsRow, Seq = |row| row.seq, row.bytes();
     Details: DetailsRow, Seq = |row| row.seq, row.bytes();
+}
+
+impl Keyed for ErrorsRow {
+    type Key = Seq;
+    const TABLE: &'static str = "Errors";
+
+    fn key(&self) -> Seq {
+        self.seq
+    }
+
+    fn row(&self) -> Row<'_> {
+        let starts = self.errors.iter().map(|error| &error.start);
+        match starts.clone().any(Option::is_some) {
+            true => Row::StartedErrors(Cow::Borrowed(self), starts.cloned().collect()),
+            false => Row::Errors(Cow::Borrowed(self)),
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        ErrorsRow::bytes(self)
+    }
 }
 
 #[derive(Debug, Clone)]

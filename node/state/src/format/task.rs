@@ -6,7 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::model::{
-    History, InitialPhase, LastSettle, Phase, QueueId, Seq, TaskId, TaskRow, TaskTexts, WallTime,
+    AttemptStart, History, InitialPhase, LastSettle, Phase, QueueId, Seq, TaskId, TaskRow,
+    TaskTexts, WallTime,
 };
 
 /// Persisted as postcard: only append fields.
@@ -29,8 +30,17 @@ struct StoredTask<'a> {
     abandonments: u32,
     token: u64,
     revision: u64,
-    last_settle: Option<LastSettle>,
+    attempt: StoredAttempt<'a>,
     error: Option<Cow<'a, str>>,
+}
+
+/// The first two variants have the encoding of `Option<LastSettle>`, which is all that earlier levels store.
+#[derive(Serialize, Deserialize)]
+enum StoredAttempt<'a> {
+    Unsettled,
+    Settled(LastSettle),
+    /// From feature level 8 on.
+    Started(Cow<'a, Arc<AttemptStart>>, Option<LastSettle>),
 }
 
 impl Serialize for TaskRow {
@@ -54,7 +64,11 @@ impl Serialize for TaskRow {
             abandonments: history.abandonments,
             token: history.token,
             revision: self.revision,
-            last_settle: history.last_settle,
+            attempt: match (&history.start, history.last_settle) {
+                (None, None) => StoredAttempt::Unsettled,
+                (None, Some(settle)) => StoredAttempt::Settled(settle),
+                (Some(start), settle) => StoredAttempt::Started(Cow::Borrowed(start), settle),
+            },
             error: history.error.as_deref().map(Cow::Borrowed),
         };
         stored.serialize(serializer)
@@ -64,12 +78,18 @@ impl Serialize for TaskRow {
 impl<'de> Deserialize<'de> for TaskRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskRow, D::Error> {
         let stored = StoredTask::deserialize(deserializer)?;
+        let (start, last_settle) = match stored.attempt {
+            StoredAttempt::Unsettled => (None, None),
+            StoredAttempt::Settled(settle) => (None, Some(settle)),
+            StoredAttempt::Started(start, settle) => (Some(start.into_owned()), settle),
+        };
         let history = History {
+            start,
             phase: stored.phase.into_owned(),
             failures: stored.failures,
             abandonments: stored.abandonments,
             token: stored.token,
-            last_settle: stored.last_settle,
+            last_settle,
             error: stored.error.map(|text| text.into()),
         };
         let texts = TaskTexts {

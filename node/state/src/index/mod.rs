@@ -2,6 +2,7 @@
 
 mod accounts;
 mod id_allocator;
+mod kept_payloads;
 pub(crate) mod recent_writes;
 mod records;
 mod schedules;
@@ -10,6 +11,7 @@ mod tasks;
 
 pub(crate) use self::accounts::*;
 pub(crate) use self::id_allocator::*;
+pub(crate) use self::kept_payloads::KeptPayloads;
 pub(crate) use self::records::*;
 pub(crate) use self::schedules::*;
 pub use self::task_ids::*;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Accounts, IdAllocator, TaskIdIndex};
+use super::{Accounts, IdAllocator, KeptPayloads, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
     DelayTime, Direction, LeaseTime, Name, NamespaceId, Part, Phase, QueueId, QueueSettings, Seq,
@@ -50,8 +50,10 @@ pub(crate) struct TaskIndex {
     pub retained_until: BTreeSet<(WallTime, Seq)>,
     /// As (parent, child). The parent may have been deleted.
     pub children: BTreeSet<(Seq, Seq)>,
-    /// Discarded and cancelled tasks that can be retried, by finish time, and their total payload size.
+    /// Discarded and cancelled tasks that can be retried, by finish time.
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
+    pub kept_payloads: KeptPayloads,
+    /// The total payload size of both.
     pub ended_payload_bytes: u64,
     /// Running tasks by (namespace, claim id, position in the response, seq).
     pub claims: BTreeSet<(NamespaceId, ClaimId, u32, Seq)>,
@@ -292,9 +294,16 @@ impl TaskIndex {
                 part = Part::DeadLetters;
             }
             Phase::Completed(_)
+            | Phase::CompletedWithPayload(_)
             | Phase::Discarded { .. }
             | Phase::Cancelled { .. }
             | Phase::Replaced { .. } => {
+                if row.payload().is_some() {
+                    self.kept_payloads.track(direction, row);
+                    direction.count(&mut self.ended_payload_bytes, payload_bytes);
+                    direction.count(&mut queue.payload_bytes, payload_bytes);
+                    direction.count(&mut self.payload_bytes, payload_bytes);
+                }
                 let is_history = self.set_retention(direction, row);
                 let part = if is_history {
                     Part::History
@@ -316,7 +325,7 @@ impl TaskIndex {
     pub fn part_of(&self, row: &TaskRow) -> Part {
         match row.finished_ms() {
             None => Part::Tasks,
-            Some(_) if row.payload().is_some() => Part::DeadLetters,
+            Some(_) if row.may_run() => Part::DeadLetters,
             Some(at) if self.queues[row.queue].finished.contains(&(at, row.seq)) => Part::History,
             Some(_) => Part::Results,
         }

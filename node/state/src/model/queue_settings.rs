@@ -40,6 +40,7 @@ pub(crate) struct QueueSettings {
     /// retries and must find the result.
     pub keep_tasks: u64,
     pub keep_ms_min: u64,
+    pub keep_payloads: bool,
 }
 
 impl QueueSettings {
@@ -89,6 +90,7 @@ impl QueueSettings {
             keep_ms: or(set.keep_ms, limits.finished_age_ms_max),
             keep_tasks: or(set.keep_tasks, u64::MAX),
             keep_ms_min: limits.finished_age_ms_min,
+            keep_payloads: set.keep_payloads,
         }
     }
 

@@ -1,34 +1,76 @@
-//! Groups the failed tasks that a search finds by their errors.
+//! Groups the failed tasks that a search finds by the cause of their errors. Some variable words look ordinary, such as
+//! names. As in the Drain log parser, they are found by comparing messages that are otherwise the same.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use taskstore_proto::v1;
 
-use super::fingerprint::{Fingerprint, pattern};
+use super::fingerprint::{Fingerprint, Template, Wildcards};
 use super::search::last_error;
 use crate::data::State;
 use crate::model::{AttemptError, Seq, TaskRow, TaskState, failure};
 use limits::{EARLIER_ERROR_BYTES_MAX, FAILURE_GROUPS_COUNTED_MAX, FAILURE_GROUPS_MAX};
 
-#[derive(Default)]
+/// This many messages that differ in the same words have one cause. Fewer may be as many causes.
+const VARIANTS_MIN: usize = 8;
+/// Each set of wildcards costs a lookup for every error that is in no other group.
+const WILDCARD_SETS_MAX: usize = 16;
+
 pub struct Failures {
     groups: BTreeMap<Fingerprint, Group>,
+    /// Those of the groups, in the order in which they are tried.
+    wildcard_sets: Vec<Wildcards>,
+    template: Template,
     tasks: u64,
 }
 
 struct Group {
     pattern: Box<str>,
+    words: Box<[u64]>,
+    tally: Tally,
+}
+
+#[derive(Clone, Copy)]
+struct Tally {
     retryable: u64,
     discarded: u64,
+    /// The hash of the quoted values, while all errors have the same.
+    values: Option<u64>,
     first_ms: u64,
+    oldest_task: Seq,
     /// The latest failure.
     last: (u64, Seq),
 }
 
+impl Tally {
+    fn add(&mut self, other: Tally) {
+        self.retryable += other.retryable;
+        self.discarded += other.discarded;
+        self.values = self.values.filter(|_| self.values == other.values);
+        self.first_ms = self.first_ms.min(other.first_ms);
+        self.oldest_task = self.oldest_task.min(other.oldest_task);
+        self.last = self.last.max(other.last);
+    }
+
+    fn tasks(&self) -> u64 {
+        self.retryable + self.discarded
+    }
+}
+
 impl Failures {
     /// An upper bound on the memory in use.
-    pub const BYTES_MAX: usize = FAILURE_GROUPS_COUNTED_MAX * 512;
+    pub const BYTES_MAX: usize = FAILURE_GROUPS_COUNTED_MAX * 1_024;
+
+    /// If the search selects `only` one group, that stays whole.
+    pub fn new(only: Option<Fingerprint>) -> Failures {
+        Failures {
+            groups: BTreeMap::new(),
+            wildcard_sets: vec![only.map_or(0, |it| it.wildcards)],
+            template: Template::default(),
+            tasks: 0,
+        }
+    }
 
     pub fn add(&mut self, state: &State, row: &TaskRow) {
         let Some(error) = last_error(row).filter(|_| TaskState::FAILED.contains(&row.state()))
@@ -36,63 +78,143 @@ impl Failures {
             return;
         };
         self.tasks += 1;
-        let (fingerprint, failed_ms) = (Fingerprint::of(&error), state.last_event_ms(row));
-        if self.groups.len() == FAILURE_GROUPS_COUNTED_MAX
-            && !self.groups.contains_key(&fingerprint)
-        {
-            return;
-        }
-        let group = self.groups.entry(fingerprint).or_insert_with(|| Group {
-            pattern: pattern(&error).into(),
-            retryable: 0,
-            discarded: 0,
+        let (template, failed_ms) = (self.template.read(&error), state.last_event_ms(row));
+        let is_retryable = row.state() == TaskState::Retryable;
+        let tally = Tally {
+            retryable: is_retryable.into(),
+            discarded: (!is_retryable).into(),
+            values: Some(template.values()),
             first_ms: failed_ms,
+            oldest_task: row.seq,
             last: (failed_ms, row.seq),
-        });
-        match row.state() {
-            TaskState::Retryable => group.retryable += 1,
-            _ => group.discarded += 1,
-        }
-        group.last = group.last.max((failed_ms, row.seq));
-        let cut = &error[..error.floor_char_boundary(EARLIER_ERROR_BYTES_MAX)];
-        let is_same = |it: &&AttemptError| {
-            *it.text == *cut || Fingerprint::of(&failure::message(&it.text)) == fingerprint
         };
-        let history = state.tables.errors.get(&row.seq);
-        let first = history.and_then(|it| it.errors.iter().find(is_same));
-        group.first_ms = group
-            .first_ms
-            .min(first.map_or(failed_ms, |it| it.failed_ms.0));
+        for wildcards in &self.wildcard_sets {
+            if let Some(group) = self.groups.get_mut(&template.fingerprint(*wildcards)) {
+                return group.tally.add(tally);
+            }
+        }
+        if self.groups.len() < FAILURE_GROUPS_COUNTED_MAX {
+            self.add_group(tally);
+        }
     }
 
-    /// A group has no example if that task has changed since it was counted.
-    pub fn finish(self, state: &State) -> v1::ListFailuresResponse {
-        let size = |(_, group): &(_, Group)| group.retryable + group.discarded;
-        let mut groups = Vec::from_iter(self.groups);
-        groups.sort_by_key(|it| Reverse((size(it), it.1.last)));
-        groups.truncate(FAILURE_GROUPS_MAX);
-        groups.sort_by_key(|(_, group)| Reverse(group.last));
-        let other_tasks = self.tasks - groups.iter().map(size).sum::<u64>();
-        let groups = groups.into_iter().map(|(fingerprint, group)| {
-            let example = state.tables.tasks.get(group.last.1).and_then(|row| {
-                let error = last_error(row).filter(|it| Fingerprint::of(it) == fingerprint)?;
-                Some((row.id.to_text(), error.into_owned()))
+    /// Starts a group for the error in `template`, and merges its variants into it.
+    fn add_group(&mut self, mut tally: Tally) {
+        let wildcards = self.variable_words().unwrap_or(self.wildcard_sets[0]);
+        let fingerprint = self.template.fingerprint(wildcards);
+        if wildcards != 0 {
+            self.groups.retain(|other, group| {
+                let is_variant = other.wildcards & !wildcards == 0
+                    && Fingerprint::of_words(&group.words, wildcards) == fingerprint;
+                if is_variant {
+                    tally.add(group.tally);
+                }
+                !is_variant
             });
-            let (example_id, example_error) = example.unwrap_or_default();
-            v1::FailureGroup {
-                fingerprint: fingerprint.to_string(),
-                pattern: group.pattern.into(),
-                retryable: group.retryable,
-                discarded: group.discarded,
-                first_ms: group.first_ms,
-                last_ms: group.last.0,
-                example_id,
-                example_error,
+        }
+        if !self.wildcard_sets.contains(&wildcards) {
+            self.wildcard_sets.push(wildcards);
+        }
+        let (pattern, words) = (
+            self.template.pattern(wildcards).into(),
+            self.template.words().into(),
+        );
+        self.groups.insert(
+            fingerprint,
+            Group {
+                pattern,
+                words,
+                tally,
+            },
+        );
+    }
+
+    /// The fewest words in which the error in `template` differs from enough others. They are at most a third of it.
+    fn variable_words(&mut self) -> Option<Wildcards> {
+        let distinctive = self.template.distinctive_words();
+        let words = self.template.words();
+        let mut variants: BTreeMap<(u32, Wildcards), usize> = BTreeMap::new();
+        for (other, group) in self
+            .groups
+            .iter()
+            .filter(|(_, it)| it.words.len() == words.len())
+        {
+            let pairs = words.iter().zip(&group.words).enumerate();
+            let differing = pairs.fold(other.wildcards, |all, (at, (a, b))| {
+                all | u64::from(a != b) << at
+            });
+            let count = differing.count_ones();
+            if differing & distinctive == 0 && 3 * count as usize <= words.len() {
+                *variants.entry((count, differing)).or_default() += 1;
             }
-        });
+        }
+        let has_room = |it: &Wildcards| {
+            self.wildcard_sets.len() < WILDCARD_SETS_MAX || self.wildcard_sets.contains(it)
+        };
+        let common = variants
+            .into_iter()
+            .filter(|(_, others)| others + 1 >= VARIANTS_MIN);
+        common.map(|((_, wildcards), _)| wildcards).find(has_room)
+    }
+
+    pub fn finish(self, state: &State) -> v1::ListFailuresResponse {
+        let mut groups = Vec::from_iter(self.groups);
+        groups.sort_by_key(|(_, group)| Reverse((group.tally.tasks(), group.tally.last)));
+        groups.truncate(FAILURE_GROUPS_MAX);
+        let listed_tasks: u64 = groups.iter().map(|(_, group)| group.tally.tasks()).sum();
+        let groups = groups
+            .into_iter()
+            .map(|(fingerprint, group)| group.view(fingerprint, state));
         v1::ListFailuresResponse {
             groups: groups.collect(),
-            other_tasks,
+            other_tasks: self.tasks - listed_tasks,
+        }
+    }
+}
+
+impl Group {
+    /// A group has no example if that task has changed since it was counted.
+    fn view(self, fingerprint: Fingerprint, state: &State) -> v1::FailureGroup {
+        let tally = self.tally;
+        let error_of = |seq| {
+            let row = state.tables.tasks.get(seq)?;
+            Some((row, last_error(row).filter(|it| fingerprint.matches(it))?))
+        };
+        let earlier = error_of(tally.oldest_task).and_then(|(row, error)| {
+            let cut = &error[..error.floor_char_boundary(EARLIER_ERROR_BYTES_MAX)];
+            let is_same = |it: &&AttemptError| {
+                *it.text == *cut || fingerprint.matches(&failure::message(&it.text))
+            };
+            Some(
+                state
+                    .tables
+                    .errors
+                    .get(&row.seq)?
+                    .errors
+                    .iter()
+                    .find(is_same)?
+                    .failed_ms
+                    .0,
+            )
+        });
+        let example = error_of(tally.last.1);
+        let pattern = match &example {
+            Some((_, error)) if tally.values.is_some() && fingerprint.wildcards == 0 => {
+                Template::with_values().read(error).pattern(0)
+            }
+            _ => self.pattern.into(),
+        };
+        let example = example.map(|(row, error)| (row.id.to_text(), error.into_owned()));
+        let (example_id, example_error) = example.unwrap_or_default();
+        v1::FailureGroup {
+            fingerprint: fingerprint.to_string(),
+            pattern,
+            retryable: tally.retryable,
+            discarded: tally.discarded,
+            first_ms: tally.first_ms.min(earlier.unwrap_or(u64::MAX)),
+            last_ms: tally.last.0,
+            example_id,
+            example_error,
         }
     }
 }

@@ -1,133 +1,262 @@
-//! Decides which errors are the same: those whose messages differ only in ids and numbers. Apply never uses this, so
-//! any release may refine it.
+//! Decides which errors have the same cause: those with the same messages, apart from their variable parts, that were
+//! raised in the same function. Apply never uses this, so any release may refine it.
 
-use derive_more::Display;
+use std::cell::RefCell;
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::error_text;
+use super::mask::Masked;
+
+/// A longer pattern loses its middle, because Go puts the cause last.
 const PATTERN_BYTES_MAX: usize = 256;
-/// How the lines of a stack trace begin in JavaScript and Java, Go, Rust, and our Python worker. The message comes
-/// first.
-const STACK_STARTS: [&str; 4] = ["at ", "goroutine ", "Stack backtrace", "File \""];
-/// In a standard Python traceback, the message follows the last frame.
-const PYTHON_FRAME: &str = "  File \"";
+/// The rest of a message counts as its last word.
+const WORDS_MAX: usize = Wildcards::BITS as usize;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display, Serialize, Deserialize)]
-#[display("{_0:012x}")]
-pub struct Fingerprint(u64);
+/// A set of word positions that differ within one cause, although they look like ordinary words.
+pub(super) type Wildcards = u64;
+
+/// Carries its wildcards, so that a filter selects a group without comparing its errors again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Fingerprint {
+    hash: u64,
+    pub(super) wildcards: Wildcards,
+}
 
 impl Fingerprint {
-    pub const DIGITS: usize = 12;
+    const DIGITS: usize = 12;
 
-    pub fn of(error: &str) -> Fingerprint {
-        Fingerprint(xxh3_64(pattern(error).as_bytes()) >> (64 - 4 * Self::DIGITS))
+    fn new(hash: u64, wildcards: Wildcards) -> Fingerprint {
+        let hash = hash >> (64 - 4 * Self::DIGITS);
+        Fingerprint { hash, wildcards }
+    }
+
+    /// `words` are the hashes from `Template::words`.
+    pub(super) fn of_words(words: &[u64], wildcards: Wildcards) -> Fingerprint {
+        let fixed = words
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| wildcards >> at & 1 == 0);
+        Fingerprint::new(
+            fixed.fold(words.len() as u64, |sum, (_, word)| sum ^ word),
+            wildcards,
+        )
     }
 
     pub fn parse(text: &str) -> Option<Fingerprint> {
-        let number = u64::from_str_radix(text, 16).ok();
-        number
-            .filter(|_| text.len() == Self::DIGITS)
-            .map(Fingerprint)
+        let (hash, wildcards) = text.split_once('-').unwrap_or((text, "0"));
+        Some(Fingerprint {
+            hash: u64::from_str_radix(hash, 16)
+                .ok()
+                .filter(|_| hash.len() == Self::DIGITS)?,
+            wildcards: u64::from_str_radix(wildcards, 16).ok()?,
+        })
+    }
+
+    pub fn matches(self, error: &str) -> bool {
+        thread_local!(static TEMPLATE: RefCell<Template> = RefCell::default());
+        TEMPLATE
+            .with_borrow_mut(|template| template.read(error).fingerprint(self.wildcards) == self)
     }
 }
 
-/// The error's message in one line, with `*` in place of ids and numbers.
-pub(super) fn pattern(error: &str) -> String {
-    let mut pattern = String::new();
-    for word in message_lines(error).flat_map(str::split_whitespace) {
-        if pattern.len() > PATTERN_BYTES_MAX {
-            break;
+impl fmt::Display for Fingerprint {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.wildcards {
+            0 => write!(to, "{:012x}", self.hash),
+            wildcards => write!(to, "{:012x}-{wildcards:x}", self.hash),
         }
-        if !pattern.is_empty() {
-            pattern.push(' ');
-        }
-        push_masked(&mut pattern, word);
     }
-    if pattern.len() > PATTERN_BYTES_MAX {
-        pattern.truncate(pattern.floor_char_boundary(PATTERN_BYTES_MAX));
-        pattern.push('…');
-    }
-    pattern
 }
 
-/// Stack traces are left out, because long ones are cut at varying places.
-fn message_lines(error: &str) -> impl Iterator<Item = &str> {
-    let is_traceback = error
-        .lines()
-        .next()
-        .is_some_and(|it| it.contains("Traceback"));
-    let after_traceback = error
-        .rfind(PYTHON_FRAME)
-        .filter(|_| is_traceback)
-        .and_then(|frame| {
-            let lines = error[frame..].match_indices('\n');
-            let mut rests = lines.map(|(end, _)| &error[frame + end + 1..]);
-            // An exception group draws a margin before each line.
-            rests.find_map(|rest| {
-                let rest = rest.trim_start().strip_prefix("| ").unwrap_or(rest);
-                rest.starts_with(|it: char| !it.is_whitespace())
-                    .then_some(rest)
-            })
+/// An error without its variable parts. Reading another error reuses the buffers.
+#[derive(Default)]
+pub(super) struct Template {
+    masked: Masked,
+    function: String,
+    /// Empty until they are needed.
+    words: Vec<u64>,
+}
+
+impl Template {
+    pub fn with_values() -> Template {
+        let mut template = Template::default();
+        template.masked.keeps_values = true;
+        template
+    }
+
+    pub fn read(&mut self, error: &str) -> &mut Template {
+        self.masked.clear();
+        self.words.clear();
+        self.function.clear();
+        let mut previous = 0..0;
+        let function = error_text::read(error, |line| {
+            let start = self.masked.text.len();
+            self.masked.push_line(line);
+            // An aggregate error repeats its cause a varying number of times.
+            match self.masked.text.get(previous.clone()) == self.masked.text.get(start..) {
+                true => self.masked.text.truncate(start),
+                false => previous = start..self.masked.text.len(),
+            }
         });
-    let is_stack = |line: &str| {
-        STACK_STARTS
-            .iter()
-            .any(|it| line.trim_start().starts_with(it))
-    };
-    let mut lines = after_traceback.unwrap_or(error).lines();
-    let first = lines.next();
-    first
-        .into_iter()
-        .chain(lines.take_while(move |line| !is_stack(line)))
-}
+        self.function.push_str(function.unwrap_or_default());
+        self
+    }
 
-fn push_masked(pattern: &mut String, word: &str) {
-    let joiners = if word.contains('@') { "_-.+@" } else { "_-" };
-    let is_separator = |it: char| !it.is_ascii_alphanumeric() && !joiners.contains(it);
-    for part in word.split_inclusive(is_separator) {
-        let token = part.trim_end_matches(is_separator);
-        if !is_variable(token) {
-            pattern.push_str(part);
-            continue;
+    /// The hash of the quoted values.
+    pub fn values(&self) -> u64 {
+        self.masked.values
+    }
+
+    pub fn fingerprint(&mut self, wildcards: Wildcards) -> Fingerprint {
+        match wildcards {
+            0 => Fingerprint::new(xxh3_64_with_seed(&self.masked.text, self.seed()), 0),
+            _ => Fingerprint::of_words(self.words(), wildcards),
         }
-        // An address, a time or a list of ids gets one `*`, however many parts it has.
-        match pattern.trim_end_matches(['.', ':', ',', ' ']) {
-            before if before.ends_with('*') => pattern.truncate(before.len()),
-            _ => pattern.push('*'),
+    }
+
+    /// The hash of each word, with its position and the function.
+    pub fn words(&mut self) -> &[u64] {
+        if self.words.is_empty() {
+            let words = split(&self.masked.text).zip(self.seed() >> 1..);
+            self.words
+                .extend(words.map(|(word, seed)| xxh3_64_with_seed(word, seed)));
         }
-        pattern.push_str(&part[token.len()..]);
+        &self.words
+    }
+
+    /// The positions of codes and error types, which always separate causes.
+    pub fn distinctive_words(&self) -> Wildcards {
+        let is_distinctive = |word: &[u8]| {
+            let name = word
+                .split(|it| b":(".contains(it))
+                .next()
+                .unwrap_or_default();
+            word.iter().any(u8::is_ascii_digit)
+                || name.ends_with(b"Error")
+                || name.ends_with(b"Exception")
+        };
+        let words = split(&self.masked.text).enumerate();
+        words.fold(0, |all, (at, word)| {
+            all | u64::from(is_distinctive(word)) << at
+        })
+    }
+
+    /// The messages in one line.
+    pub fn pattern(&self, wildcards: Wildcards) -> String {
+        let words =
+            split(&self.masked.text)
+                .enumerate()
+                .map(|(at, word)| match wildcards >> at & 1 {
+                    0 => String::from_utf8_lossy(word),
+                    _ => "*".into(),
+                });
+        let mut pattern = Vec::from_iter(words).join(" ");
+        if !self.function.is_empty() {
+            pattern = format!("{pattern} (in {})", self.function);
+        }
+        if pattern.len() > PATTERN_BYTES_MAX {
+            let [start, end] = [PATTERN_BYTES_MAX / 2, pattern.len() - PATTERN_BYTES_MAX / 2];
+            pattern.replace_range(
+                pattern.floor_char_boundary(start)..pattern.ceil_char_boundary(end),
+                "…",
+            );
+        }
+        pattern
+    }
+
+    fn seed(&self) -> u64 {
+        xxh3_64(self.function.as_bytes())
     }
 }
 
-fn is_variable(token: &str) -> bool {
-    let is_hash = token.len() >= 7 && token.bytes().all(|it| it.is_ascii_hexdigit());
-    is_hash || token.bytes().any(|it| it.is_ascii_digit() || it == b'@')
+fn split(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.splitn(WORDS_MAX, |it| *it == b' ')
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
+    fn pattern(error: &str) -> String {
+        Template::default().read(error).pattern(0)
+    }
+
     #[test]
-    fn a_pattern_has_no_ids_numbers_or_stack_trace() {
+    fn a_pattern_has_no_variable_parts() {
+        for (error, expected) in [
+            ("", ""),
+            ("order 404 not found", "order * not found"),
+            ("no cus_NffrFeUfNVHib in 018bcfe5-beef-7abc", "no * in *"),
+            ("commit deadbeef was added", "commit * was added"),
+            ("rejected <ada.l+x@example.com>: full", "rejected <*>: full"),
+            ("josé@example.com and o'brien7@example.de", "* and *"),
+            ("dial 10.0.0.7:25: timeout (1.5s)", "dial *: timeout (*)"),
+            (
+                "lookup smtp.acme.example: no db-acme:5432",
+                "lookup *: no *",
+            ),
+            ("missing [1, 22, 3]", "missing [*]"),
+            (
+                "open /tmp/tmpabc_xyz/a.csv: i/o timeout",
+                "open *: i/o timeout",
+            ),
+            (
+                "Get \"https://acme.io/a?b\": can't read 'it'",
+                "Get \"*\": can't read '*'",
+            ),
+            (
+                "UNIQUE constraint failed: users.email",
+                "UNIQUE constraint failed: users.email",
+            ),
+            ("订单17不存在", "订单*不存在"),
+            ("at capacity:\r\n  try \t later", "at capacity: try later"),
+        ] {
+            assert_eq!(pattern(error), expected);
+        }
+    }
+
+    #[test]
+    fn a_pattern_keeps_codes_and_types() {
+        for error in [
+            "Request failed with status code 401",
+            "urllib3.exceptions.NewConnectionError('[Errno 111] refused')",
+            "Client error '429 Too Many Requests'",
+            "smtplib.SMTPDataError: (554, b'spam')",
+            "upstream returned 503",
+            "{\"error\":\"invalid_grant\",\"status\":400}",
+            "S3UploadFailedError: no (SQLSTATE 42P01)",
+        ] {
+            assert_eq!(pattern(error), error);
+        }
+    }
+
+    #[test]
+    fn a_pattern_has_the_causes_and_the_innermost_function() {
         let traceback =
             "Traceback (most recent call last):\n  File \"a.py\", line 3, in send\n    user[key]\n";
         let group = "  + Exception Group Traceback:\n    |   File \"a.py\", line 3\n    |     send()\n    | OSError: no";
+        let cause = "\nCaused by: Error: ECONNRESET\n    at b (b.js:1:2)";
         for (error, expected) in [
-            ("", ""),
-            ("order 17 not found", "order * not found"),
-            ("no cus_9aZ in 018bcfe5-beef-7abc", "no * in *"),
-            ("commit deadbeef was added", "commit * was added"),
-            ("rejected <ada.l+x@example.com>: full", "rejected <*>: full"),
-            ("dial 10.0.0.7:25: timeout (1.5s)", "dial *: timeout (*)"),
-            ("missing [1, 22, 3]", "missing [*]"),
-            ("GET /users/42/mail", "GET /users/*/mail"),
-            ("订单17不存在", "订单*不存在"),
-            ("at capacity:\r\n  try later", "at capacity: try later"),
-            ("TypeError: no\n    at send (a.js:1:2)", "TypeError: no"),
             ("panic: no\n\ngoroutine 7 [running]:\nmain()", "panic: no"),
-            (&format!("{traceback}KeyError: 'to'\n"), "KeyError: 'to'"),
-            ("KeyError: 7\n  File \"a.py\", line 3\n[cut]", "KeyError: *"),
+            (
+                &format!("TypeError: no\n    at async send (a.js:1:2){cause}{cause}"),
+                "TypeError: no Caused by: Error: ECONNRESET (in send)",
+            ),
+            (
+                &format!(
+                    "{traceback}KeyError: 'to'\n\nDuring handling:\n\n{traceback}app.Bounce\n"
+                ),
+                "app.Bounce KeyError: '*' (in send)",
+            ),
+            (
+                "KeyError: 404\n  File \"a.py\", line 3, in f\n[cut]",
+                "KeyError: * (in f)",
+            ),
             (group, "OSError: no"),
         ] {
             assert_eq!(pattern(error), expected);
@@ -135,14 +264,29 @@ mod tests {
     }
 
     #[test]
-    fn a_long_error_is_cut_after_its_ids_are_masked() {
-        let error = |id: u64| format!("{id} {}", "größe ".repeat(500));
-        assert!(pattern(&error(1)).len() <= PATTERN_BYTES_MAX + '…'.len_utf8());
-        let fingerprint = Fingerprint::of(&error(1));
-        assert_eq!(fingerprint, Fingerprint::of(&error(1 << 60)));
-        assert_eq!(
-            Fingerprint::parse(&fingerprint.to_string()),
-            Some(fingerprint)
+    fn a_long_pattern_keeps_its_end() {
+        let error = |cause| format!("{}: {cause}", "größe ".repeat(500));
+        assert!(pattern(&error("full")).len() <= PATTERN_BYTES_MAX + '…'.len_utf8());
+        assert!(pattern(&error("full")).ends_with(": full"));
+        assert!(
+            !Template::default()
+                .read(&error("full"))
+                .fingerprint(0)
+                .matches(&error("closed"))
         );
+    }
+
+    proptest! {
+        #[test]
+        fn any_error_matches_its_printed_fingerprint(
+            error in r#"([a-fxE0-9 \t\r\n.,:/\\@'"`({|_é订-]|at |File "|Error|://){0,40}"#,
+            wildcards: u8,
+        ) {
+            let mut template = Template::default();
+            let fingerprint = template.read(&error).fingerprint(wildcards.into());
+            prop_assert!(Fingerprint::parse(&fingerprint.to_string()).unwrap().matches(&error));
+            prop_assert!(str::from_utf8(&template.masked.text).is_ok());
+            Template::with_values().read(&error);
+        }
     }
 }

@@ -2,9 +2,11 @@
 
 mod authorization;
 mod capacity;
+mod error_text;
 mod failures;
 mod fingerprint;
 mod legacy_memory;
+mod mask;
 mod ownership;
 mod queues;
 mod records;

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use crate::data::State;
-use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind, TaskState};
+use crate::model::{
+    Caller, Name, NamespaceId, Permission, QueueId, ResourceKind, RunTimes, Scope, TaskState,
+};
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
 /// Queues scanned per scan step.
@@ -155,7 +157,7 @@ impl State {
         Box::new(known)
     }
 
-    /// Returns a queue as lists and metrics show it. The service fills in `recent`.
+    /// Returns a queue as lists and metrics show it. The service fills in `recent` and `no_worker`.
     pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
         let (namespace, queue) = self.queue_names(id)?;
         let row = self.tables.settings.get(&id);
@@ -169,6 +171,21 @@ impl State {
             has_rules: settings != v1::QueueRules::default(),
             max_length: settings.max_length,
             max_bytes: settings.max_bytes,
+            no_worker: false,
+        })
+    }
+
+    pub fn run_times(&self, namespace: &str, queue: &str) -> RunTimes {
+        let id = self.queue_id(&Name::unchecked(namespace), &Name::unchecked(queue));
+        id.map(|id| self.index.queues[id].runs).unwrap_or_default()
+    }
+
+    /// Whether the caller may read a queue, which need not exist.
+    pub fn may_read_queue(&self, caller: Option<&Caller>, namespace: &Name, queue: &Name) -> bool {
+        let scope = || Scope::Queue(namespace.clone(), queue.clone());
+        caller.is_none_or(|caller| {
+            self.check_permission(caller, Permission::Read, scope())
+                .is_ok()
         })
     }
 

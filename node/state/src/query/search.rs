@@ -12,7 +12,7 @@ use crate::model::{Name, Seq, TaskRow, TaskState, failure};
 use limits::SEARCH_STEP_ROWS_MAX;
 
 /// Examining this much error text costs about as much as visiting a row.
-const ERROR_BYTES_PER_ROW: usize = 16;
+const ERROR_BYTES_PER_ROW: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
@@ -32,6 +32,8 @@ pub struct Criteria {
     pub fingerprint: Option<Fingerprint>,
     pub since_ms: u64,
     pub before_ms: u64,
+    /// A part of the payload, in ASCII lower case. Payloads are outside the state, so the caller of `step` compares it.
+    pub payload: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,13 +54,12 @@ impl Criteria {
     fn matches(&self, row: &TaskRow, state: &State) -> bool {
         let is_wanted = |error: Cow<str>| {
             (self.error.is_empty() || error.to_ascii_lowercase().contains(&self.error))
-                && self
-                    .fingerprint
-                    .is_none_or(|it| it == Fingerprint::of(&error))
+                && self.fingerprint.is_none_or(|it| it.matches(&error))
         };
         (self.group.is_empty() || state.group(row.seq).is_some_and(|it| **it == self.group))
             && (self.since_ms == 0 || state.last_event_ms(row) >= self.since_ms)
             && (self.before_ms == 0 || state.last_event_ms(row) < self.before_ms)
+            && (self.payload.is_empty() || row.payload().is_some())
             && (!self.has_error() || last_error(row).is_some_and(is_wanted))
     }
 }
@@ -75,6 +76,30 @@ impl Search {
 
     pub(super) fn matches(&self, row: &TaskRow, state: &State) -> bool {
         self.filter.matches(row, state) && self.criteria.matches(row, state)
+    }
+
+    /// Returns a task that a step has found, if it still matches.
+    pub fn recheck<'a>(&self, state: &'a State, seq: u64) -> Option<&'a TaskRow> {
+        let row = state.tables.tasks.get(Seq(seq))?;
+        self.matches(row, state).then_some(row)
+    }
+
+    /// Roughly how much of the queue is behind the position.
+    pub fn percent_done(&self, state: &State) -> u32 {
+        let ends = state
+            .queue_id(&self.namespace, &self.filter.queue)
+            .and_then(|id| {
+                let tasks = &state.index.queues[id].tasks;
+                Some((tasks.after(0).next()?.0, tasks.before(u64::MAX).next()?.0))
+            });
+        let (first, last) = ends.unwrap_or_default();
+        let position = self.filter.after_seq.clamp(first, last);
+        let done = if self.newest_first {
+            last - position
+        } else {
+            position - first
+        };
+        (100 * done / (last - first + 1)) as u32
     }
 
     /// Visits the next matching tasks, and advances the position.

@@ -32,7 +32,9 @@ impl State {
             finished_ms: row.finished_ms().unwrap_or_default().0,
             lease_token: history.token,
             result: match &history.phase {
-                Phase::Completed(done) if with_result => Bytes::copy_from_slice(&done.result),
+                Phase::Completed(done) | Phase::CompletedWithPayload(done) if with_result => {
+                    Bytes::copy_from_slice(&done.result)
+                }
                 _ => Bytes::new(),
             },
             error: failure::message(history.error.as_deref().unwrap_or_default()).into(),
@@ -47,6 +49,12 @@ impl State {
             (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
             if let Some((running, _)) = history.phase.running() {
                 task.worker = String::from(&*running.holder.worker);
+            }
+        }
+        if let Some(start) = &history.start {
+            task.started_ms = start.started_ms.0;
+            if row.state() != TaskState::Running {
+                task.last_worker = start.worker.as_str().into();
             }
         }
         if let Some(links) = self.tables.links.get(&seq) {
@@ -85,6 +93,12 @@ impl State {
         let errors = found.errors.iter().map(|error| v1::TaskError {
             failed_ms: error.failed_ms.0,
             message: failure::message(&error.text).into(),
+            started_ms: error.start.as_ref().map_or(0, |it| it.started_ms.0),
+            worker: error
+                .start
+                .as_ref()
+                .map_or("", |it| it.worker.as_str())
+                .into(),
         });
         let mut errors: Vec<_> = errors.collect();
         // The reason why a step has stopped is not the error of an attempt.
@@ -110,6 +124,7 @@ impl State {
             Phase::Running(_)
             | Phase::RunningFor(..)
             | Phase::Completed(_)
+            | Phase::CompletedWithPayload(_)
             | Phase::Discarded { .. }
             | Phase::DiscardedWithPayload { .. }
             | Phase::Cancelled { .. }

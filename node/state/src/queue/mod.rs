@@ -6,6 +6,7 @@ mod groups;
 mod index;
 mod seq_set;
 
-pub(crate) use self::index::*;
 #[cfg(test)]
-pub(crate) use self::{available::AvailableTasks, seq_set::SeqSet};
+pub(crate) use self::available::AvailableTasks;
+pub(crate) use self::index::*;
+pub(crate) use self::seq_set::SeqSet;

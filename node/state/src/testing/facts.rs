@@ -44,7 +44,7 @@ impl TaskIndex {
             self.finished.clone(),
             (self.claims.clone(), self.suspects.clone()),
             self.delays.clone(),
-            self.ended_with_payload.clone(),
+            (self.ended_with_payload.clone(), self.kept_payloads.clone()),
             self.keys.clone(),
             (self.retained_until.clone(), self.rate_limited.clone()),
             (

@@ -83,6 +83,7 @@ fn row(phase: Phase) -> TaskRow {
     };
     row.set_history(History {
         phase,
+        start: None,
         failures: 10,
         abandonments: 11,
         token: 12,
@@ -491,6 +492,7 @@ fn level_4(golden: &mut Golden) {
     let error = |failed_ms, text: &str| AttemptError {
         failed_ms,
         text: text.into(),
+        start: None,
     };
     let errors = ErrorsRow {
         seq: Seq(1),

@@ -6,7 +6,7 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::model::{Level, TaskState};
-use crate::query::{Failures, Search, Selection, StepEnd, TaskFilter, collect};
+use crate::query::{Failures, Fingerprint, Search, Selection, StepEnd, TaskFilter, collect};
 use limits::{FAILURE_GROUPS_COUNTED_MAX, FAILURE_GROUPS_MAX, SEARCH_STEP_ROWS_MAX};
 
 fn world_with(tasks: usize) -> World {
@@ -27,7 +27,7 @@ fn settle_next(world: &mut World, action: SettleAction) {
 }
 
 fn failures(world: &World) -> v1::ListFailuresResponse {
-    let (mut search, mut failures) = (everything(), Failures::default());
+    let (mut search, mut failures) = (everything(), Failures::new(None));
     let mut add = |row: &_| {
         failures.add(&world.state, row);
         ControlFlow::Continue(())
@@ -89,6 +89,65 @@ fn a_group_begins_with_the_first_attempt_that_had_its_error() {
 }
 
 #[test]
+fn many_variants_of_a_message_are_one_group_that_its_fingerprint_selects() {
+    let names = ('g'..='z').map(|letter| format!("tenant {letter}corp is suspended"));
+    let codes = (400..409).map(|code| format!("the API returned {code}"));
+    let others = [
+        "disk is full",
+        "disk is slow",
+        "no 'a' here",
+        "no 'b' here",
+        "key 'to'",
+        "key 'to'",
+    ];
+    let errors = Vec::from_iter(names.chain(codes).chain(others.map(String::from)));
+    let mut world = world_with(errors.len());
+    for error in &errors {
+        settle_next(&mut world, retry_after(error, 500));
+    }
+    let groups = failures(&world).groups;
+    let largest = Vec::from_iter(groups[..3].iter().map(|it| (&*it.pattern, it.retryable)));
+    assert_eq!(
+        largest,
+        [
+            ("tenant * is suspended", 20),
+            ("key 'to'", 2),
+            ("no '*' here", 2)
+        ]
+    );
+    assert_eq!(groups.len(), 3 + 9 + 2);
+    for group in groups {
+        let (mut search, mut found) = (everything(), Vec::new());
+        search.criteria.fingerprint = Fingerprint::parse(&group.fingerprint);
+        search.step(&world.state, |row| collect(&mut found, usize::MAX, row));
+        assert_eq!(found.len() as u64, group.retryable, "{}", group.pattern);
+    }
+}
+
+#[test]
+fn each_attempt_has_its_start_and_its_worker() {
+    let mut world = world_with(1);
+    for (worker, action) in [("a", retry_after("no", 0)), ("b", complete())] {
+        let claim = Claim {
+            worker: worker.into(),
+            ..claim_of(&["q"], worker, 1)
+        };
+        let token = world.claim(claim).remove(0).token;
+        world.pass(700);
+        world.settle("t0", token, action).unwrap();
+    }
+    world.check();
+    let task = world.message("t0");
+    assert_eq!(
+        (task.errors[0].started_ms, &*task.errors[0].worker),
+        (START_MS, "a")
+    );
+    assert_eq!((task.started_ms, &*task.last_worker), (START_MS + 700, "b"));
+    let runs = world.state.run_times("ns", "q");
+    assert_eq!((runs.count, runs.total_ms), (2, 1_400));
+}
+
+#[test]
 fn an_expired_lease_is_a_failure_and_a_snooze_is_not() {
     let mut world = world_with(2);
     settle_next(&mut world, SettleAction::ReleaseLater { delay_ms: 1 << 20 });
@@ -112,7 +171,7 @@ fn failures_beyond_the_largest_groups_are_still_counted() {
         other_tasks,
     } = failures(&world);
     assert_eq!(groups.len(), FAILURE_GROUPS_MAX);
-    assert_eq!(groups.last().unwrap().pattern, "twice");
+    assert_eq!(groups[0].pattern, "twice");
     assert_eq!(other_tasks as usize, unique + 1 - FAILURE_GROUPS_MAX);
 }
 

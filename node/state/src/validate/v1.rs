@@ -126,6 +126,7 @@ impl Bounded for v1::Filter {
         for text in &self.labels { at.text("labels", text, FILTER_LABELS_BYTES_MAX)?; }
         at.text("group", &self.group, FILTER_GROUP_BYTES_MAX)?;
         at.fits("error", self.error.len(), FILTER_ERROR_BYTES_MAX)?;
+        at.fits("payload_contains", self.payload_contains.len(), FILTER_PAYLOAD_CONTAINS_BYTES_MAX)?;
         Ok(())
     }
 }
@@ -166,6 +167,7 @@ impl Bounded for v1::ListRequest {
         at.text("kind", &self.kind, LIST_KIND_BYTES_MAX)?;
         at.text("group", &self.group, LIST_GROUP_BYTES_MAX)?;
         at.fits("error", self.error.len(), LIST_ERROR_BYTES_MAX)?;
+        at.fits("payload_contains", self.payload_contains.len(), LIST_PAYLOAD_CONTAINS_BYTES_MAX)?;
         Ok(())
     }
 }
@@ -187,6 +189,12 @@ impl Bounded for v1::ListQueuesRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.text("prefix", &self.prefix, LIST_QUEUES_PREFIX_BYTES_MAX)?;
         at.at_most("page_size", self.page_size, LIST_QUEUES_PAGE_SIZE_MAX)?;
+        Ok(())
+    }
+}
+
+impl Bounded for v1::ListWorkersRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
         Ok(())
     }
 }

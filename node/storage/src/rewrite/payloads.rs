@@ -6,12 +6,10 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::machine::decode;
-use crate::shared_state::Decoded;
+use crate::shared_state::payloads_of;
 use crate::snapshot::{PayloadSource, SnapshotHandle};
 use crate::tiers::{Cold, checked};
 use crate::types::Entry;
-use state::commands::Command;
 use state::model::PayloadFacts;
 
 /// Blocks to read some consecutive log entries from this index. Returns none if the index is not in the log.
@@ -58,17 +56,6 @@ impl Payloads {
         }
         Ok(self.ahead.pop_front())
     }
-}
-
-pub(crate) fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
-    let Decoded::Commands(commands) = decode(entry)?.content else {
-        return Ok(HashMap::new());
-    };
-    let commands = commands.commands.into_iter();
-    let created = commands.flat_map(Command::into_new_tasks);
-    Ok(created
-        .map(|task| (task.payload_hash, task.payload))
-        .collect())
 }
 
 impl PayloadSource for Payloads {

@@ -7,12 +7,11 @@ use bytes::Bytes;
 use openraft::LogIdOptionExt;
 use openraft::storage::RaftLogStorage;
 
-use super::SharedState;
+use super::{SharedState, payloads_of};
 use crate::background::blocking;
 use crate::files::is_damage;
 use crate::log::disk::Disk;
 use crate::log_store::LogStore;
-use crate::rewrite::payloads::payloads_of;
 use crate::snapshot::{LocalCopy, SnapshotHandle};
 use limits::APPEND_BYTES_MAX;
 use state::model::PayloadFacts;

@@ -32,6 +32,7 @@ const FilterLabelsMax = 8
 const FilterLabelsBytesMax = 128
 const FilterGroupBytesMax = 128
 const FilterErrorBytesMax = 256
+const FilterPayloadContainsBytesMax = 256
 const ActIDsMax = 1000
 const GetWaitMsMax = 60000
 const ListPageSizeMax = 1000
@@ -40,6 +41,7 @@ const ListLabelsBytesMax = 128
 const ListKindBytesMax = 128
 const ListGroupBytesMax = 128
 const ListErrorBytesMax = 256
+const ListPayloadContainsBytesMax = 256
 const GetWorkflowPageSizeMax = 1000
 const ListQueuesPrefixBytesMax = 63
 const ListQueuesPageSizeMax = 1000
@@ -132,13 +134,17 @@ type Task struct {
 	RunMsMax       Duration    `json:"run_ms_max,omitzero"`
 	StartByMs      Time        `json:"start_by_ms,omitzero"`
 	NeedsSuccess   bool        `json:"needs_success,omitzero"`
+	StartedMs      Time        `json:"started_ms,omitzero"`
+	LastWorker     string      `json:"last_worker,omitzero"`
 	Traceparent    string      `json:"traceparent,omitzero"`
 	Tracestate     string      `json:"tracestate,omitzero"`
 }
 
 type TaskError struct {
-	FailedMs Time   `json:"failed_ms,omitzero"`
-	Message  string `json:"message,omitzero"`
+	FailedMs  Time   `json:"failed_ms,omitzero"`
+	Message   string `json:"message,omitzero"`
+	StartedMs Time   `json:"started_ms,omitzero"`
+	Worker    string `json:"worker,omitzero"`
 }
 
 type CreateRequest struct {
@@ -296,6 +302,7 @@ type Filter struct {
 	Fingerprint      string   `json:"fingerprint,omitzero"`
 	SinceMs          Time     `json:"since_ms,omitzero"`
 	BeforeMs         Time     `json:"before_ms,omitzero"`
+	PayloadContains  string   `json:"payload_contains,omitzero"`
 }
 
 type CountRequest struct {
@@ -307,6 +314,7 @@ type CountRequest struct {
 type CountResponse struct {
 	Tasks      uint64 `json:"tasks,omitzero"`
 	Unfinished uint64 `json:"unfinished,omitzero"`
+	BeforeMs   Time   `json:"before_ms,omitzero"`
 }
 
 type ListFailuresRequest struct {
@@ -358,27 +366,29 @@ type GetRequest struct {
 }
 
 type ListRequest struct {
-	Namespace   string   `json:"namespace,omitzero"`
-	Queue       string   `json:"queue,omitzero"`
-	States      []Enum   `json:"states,omitzero"`
-	PageSize    int      `json:"page_size,omitzero"`
-	PageToken   string   `json:"page_token,omitzero"`
-	View        Enum     `json:"view,omitzero"`
-	MinRevision *uint64  `json:"min_revision,omitzero,string"`
-	Labels      []string `json:"labels,omitzero"`
-	Kind        string   `json:"kind,omitzero"`
-	Group       string   `json:"group,omitzero"`
-	Error       string   `json:"error,omitzero"`
-	Fingerprint string   `json:"fingerprint,omitzero"`
-	SinceMs     Time     `json:"since_ms,omitzero"`
-	BeforeMs    Time     `json:"before_ms,omitzero"`
-	NewestFirst bool     `json:"newest_first,omitzero"`
+	Namespace       string   `json:"namespace,omitzero"`
+	Queue           string   `json:"queue,omitzero"`
+	States          []Enum   `json:"states,omitzero"`
+	PageSize        int      `json:"page_size,omitzero"`
+	PageToken       string   `json:"page_token,omitzero"`
+	View            Enum     `json:"view,omitzero"`
+	MinRevision     *uint64  `json:"min_revision,omitzero,string"`
+	Labels          []string `json:"labels,omitzero"`
+	Kind            string   `json:"kind,omitzero"`
+	Group           string   `json:"group,omitzero"`
+	Error           string   `json:"error,omitzero"`
+	Fingerprint     string   `json:"fingerprint,omitzero"`
+	SinceMs         Time     `json:"since_ms,omitzero"`
+	BeforeMs        Time     `json:"before_ms,omitzero"`
+	NewestFirst     bool     `json:"newest_first,omitzero"`
+	PayloadContains string   `json:"payload_contains,omitzero"`
 }
 
 type ListResponse struct {
-	Tasks         []Task `json:"tasks,omitzero"`
-	NextPageToken string `json:"next_page_token,omitzero"`
-	Revision      uint64 `json:"revision,omitzero,string"`
+	Tasks           []Task `json:"tasks,omitzero"`
+	NextPageToken   string `json:"next_page_token,omitzero"`
+	Revision        uint64 `json:"revision,omitzero,string"`
+	SearchedPercent int    `json:"searched_percent,omitzero"`
 }
 
 type GetWorkflowRequest struct {
@@ -435,6 +445,7 @@ type ListQueuesRequest struct {
 	PageSize  int    `json:"page_size,omitzero"`
 	PageToken string `json:"page_token,omitzero"`
 	Recent    bool   `json:"recent,omitzero"`
+	Day       bool   `json:"day,omitzero"`
 }
 
 type ListQueuesResponse struct {
@@ -451,6 +462,7 @@ type ListedQueue struct {
 	HasRules  bool                `json:"has_rules,omitzero"`
 	MaxLength uint64              `json:"max_length,omitzero"`
 	MaxBytes  uint64              `json:"max_bytes,omitzero"`
+	NoWorker  bool                `json:"no_worker,omitzero"`
 }
 
 type QueueSample struct {
@@ -460,6 +472,23 @@ type QueueSample struct {
 	CompletedTotal uint64   `json:"completed_total,omitzero"`
 	FailedTotal    uint64   `json:"failed_total,omitzero"`
 	Retryable      uint64   `json:"retryable,omitzero"`
+	RunsTotal      uint64   `json:"runs_total,omitzero"`
+	RunMsTotal     Duration `json:"run_ms_total,omitzero"`
+}
+
+type ListWorkersRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+}
+
+type ListWorkersResponse struct {
+	Workers []ListedWorker `json:"workers,omitzero"`
+}
+
+type ListedWorker struct {
+	Worker       string   `json:"worker,omitzero"`
+	Namespace    string   `json:"namespace,omitzero"`
+	Queue        string   `json:"queue,omitzero"`
+	ClaimedAgoMs Duration `json:"claimed_ago_ms,omitzero"`
 }
 
 type ListMembersRequest struct{}
@@ -547,6 +576,7 @@ type QueueRules struct {
 	MaxBytes         uint64   `json:"max_bytes,omitzero"`
 	GroupStartsMax   int      `json:"group_starts_max,omitzero"`
 	GroupStartsPerMs Duration `json:"group_starts_per_ms,omitzero"`
+	KeepPayloads     bool     `json:"keep_payloads,omitzero"`
 }
 
 type Queue struct {

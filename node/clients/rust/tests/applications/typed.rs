@@ -42,8 +42,8 @@ async fn a_recorder_takes_batches_and_rejects_other_calls() {
     }
     assert_eq!(recorder.payloads(&bounce), [2]);
     assert_eq!(recorder.payloads(&queue::<u32>("")), [1, 2]);
-    let error = client.get(Default::default()).await.unwrap_err();
-    assert!(error.message.contains("Get needs a store"), "{error}");
+    let error = client.cancel(Default::default()).await.unwrap_err();
+    assert!(error.message.contains("Cancel needs a store"), "{error}");
 }
 
 #[test]

@@ -23,7 +23,9 @@ export interface ClaimOptions extends CallOptions {
 }
 
 export interface ListOptions
-  extends CallOptions, Partial<Pick<Filter, "kind" | "group" | "error" | "fingerprint" | "sinceMs" | "beforeMs">> {
+  extends
+    CallOptions,
+    Partial<Pick<Filter, "kind" | "group" | "error" | "payloadContains" | "fingerprint" | "sinceMs" | "beforeMs">> {
   states?: readonly TaskState[];
   /** Only tasks that have all of these labels. */
   labels?: readonly string[];
@@ -59,9 +61,10 @@ export class TaskCalls extends ProducerCalls {
 
   /** Lists a queue's tasks that match all given options, in creation order or newest first. */
   async *tasks<P, R>(queue: QueueRef<P, R>, options: ListOptions = {}): AsyncGenerator<Task<P, R>, void> {
-    const { full, states, labels, kind, group, error, fingerprint, sinceMs, beforeMs, newestFirst } = options;
+    const { full, states, labels, kind, group, error, payloadContains, fingerprint, sinceMs, beforeMs, newestFirst } =
+      options;
     const query = {
-      ...toFields({ kind, group, error, fingerprint, sinceMs, beforeMs }, FILTER_FIELDS),
+      ...toFields({ kind, group, error, payloadContains, fingerprint, sinceMs, beforeMs }, FILTER_FIELDS),
       view: full ? "FULL" : "BASIC",
       states: states?.join(),
       labels: labels?.join(),

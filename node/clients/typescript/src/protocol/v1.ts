@@ -30,6 +30,7 @@ export const FILTER_LABELS_MAX = 8;
 export const FILTER_LABELS_BYTES_MAX = 128;
 export const FILTER_GROUP_BYTES_MAX = 128;
 export const FILTER_ERROR_BYTES_MAX = 256;
+export const FILTER_PAYLOAD_CONTAINS_BYTES_MAX = 256;
 export const ACT_IDS_MAX = 1000;
 export const GET_WAIT_MS_MAX = 60000;
 export const LIST_PAGE_SIZE_MAX = 1000;
@@ -38,6 +39,7 @@ export const LIST_LABELS_BYTES_MAX = 128;
 export const LIST_KIND_BYTES_MAX = 128;
 export const LIST_GROUP_BYTES_MAX = 128;
 export const LIST_ERROR_BYTES_MAX = 256;
+export const LIST_PAYLOAD_CONTAINS_BYTES_MAX = 256;
 export const GET_WORKFLOW_PAGE_SIZE_MAX = 1000;
 export const LIST_QUEUES_PREFIX_BYTES_MAX = 63;
 export const LIST_QUEUES_PAGE_SIZE_MAX = 1000;
@@ -134,6 +136,8 @@ export interface Filter {
    * counts, or else its creation.
    */
   beforeMs: number;
+  /** Only tasks whose payload is still stored and contains this text, ignoring ASCII case. At most 256 bytes. */
+  payloadContains: string;
 }
 
 export interface FilterJson {
@@ -148,6 +152,7 @@ export interface FilterJson {
   fingerprint?: string;
   since_ms?: number;
   before_ms?: number;
+  payload_contains?: string;
 }
 
 export function decodeFilter(json: FilterJson): Filter {
@@ -163,6 +168,7 @@ export function decodeFilter(json: FilterJson): Filter {
     fingerprint: json.fingerprint ?? "",
     sinceMs: json.since_ms ?? 0,
     beforeMs: json.before_ms ?? 0,
+    payloadContains: json.payload_contains ?? "",
   };
 }
 
@@ -178,6 +184,7 @@ export const FILTER_FIELDS = {
   fingerprint: "fingerprint",
   sinceMs: "since_ms",
   beforeMs: "before_ms",
+  payloadContains: "payload_contains",
 };
 
 export interface ListedQueue {
@@ -193,6 +200,11 @@ export interface ListedQueue {
   maxLength: number;
   /** Queue size limit; 0 means unlimited. */
   maxBytes: number;
+  /**
+   * Whether tasks are available, none is running, and no worker has claimed recently, although the queue is not
+   * paused.
+   */
+  noWorker: boolean;
 }
 
 export interface ListedQueueJson {
@@ -204,6 +216,7 @@ export interface ListedQueueJson {
   has_rules?: boolean;
   max_length?: number;
   max_bytes?: number;
+  no_worker?: boolean;
 }
 
 export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
@@ -216,6 +229,7 @@ export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
     hasRules: json.has_rules ?? false,
     maxLength: json.max_length ?? 0,
     maxBytes: json.max_bytes ?? 0,
+    noWorker: json.no_worker ?? false,
   };
 }
 
@@ -432,6 +446,11 @@ export interface QueueRules {
   groupStartsMax: number;
   /** Period of the rate limit per group. Defaults to 1 second. At most 1 day. */
   groupStartsPerMs: number;
+  /**
+   * Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take
+   * only spare storage, and are the first history to be evicted.
+   */
+  keepPayloads: boolean;
 }
 
 export interface QueueRulesJson {
@@ -450,6 +469,7 @@ export interface QueueRulesJson {
   max_bytes?: number;
   group_starts_max?: number;
   group_starts_per_ms?: number;
+  keep_payloads?: boolean;
 }
 
 export function decodeQueueRules(json: QueueRulesJson): QueueRules {
@@ -469,6 +489,7 @@ export function decodeQueueRules(json: QueueRulesJson): QueueRules {
     maxBytes: json.max_bytes ?? 0,
     groupStartsMax: json.group_starts_max ?? 0,
     groupStartsPerMs: json.group_starts_per_ms ?? 0,
+    keepPayloads: json.keep_payloads ?? false,
   };
 }
 
@@ -488,6 +509,7 @@ export const QUEUE_RULES_FIELDS = {
   maxBytes: "max_bytes",
   groupStartsMax: "group_starts_max",
   groupStartsPerMs: "group_starts_per_ms",
+  keepPayloads: "keep_payloads",
 };
 
 export interface QueueSample {
@@ -498,6 +520,9 @@ export interface QueueSample {
   completedTotal: number;
   failedTotal: number;
   retryable: number;
+  /** Attempts that have ended, and their total run time. Both restart from 0 when the member does. */
+  runsTotal: number;
+  runMsTotal: number;
 }
 
 export interface QueueSampleJson {
@@ -507,6 +532,8 @@ export interface QueueSampleJson {
   completed_total?: number;
   failed_total?: number;
   retryable?: number;
+  runs_total?: number;
+  run_ms_total?: number;
 }
 
 export function decodeQueueSample(json: QueueSampleJson): QueueSample {
@@ -517,6 +544,8 @@ export function decodeQueueSample(json: QueueSampleJson): QueueSample {
     completedTotal: json.completed_total ?? 0,
     failedTotal: json.failed_total ?? 0,
     retryable: json.retryable ?? 0,
+    runsTotal: json.runs_total ?? 0,
+    runMsTotal: json.run_ms_total ?? 0,
   };
 }
 
@@ -736,6 +765,10 @@ export interface Task {
   startByMs: number;
   /** Whether the task runs only if all its children complete. */
   needsSuccess: boolean;
+  /** Unix time in milliseconds at which the latest attempt started, if known. */
+  startedMs: number;
+  /** Name of the worker of the latest attempt, once that has ended. */
+  lastWorker: string;
   traceparent: string;
   tracestate: string;
 }
@@ -774,6 +807,8 @@ export interface TaskJson {
   run_ms_max?: number;
   start_by_ms?: number;
   needs_success?: boolean;
+  started_ms?: number;
+  last_worker?: string;
   traceparent?: string;
   tracestate?: string;
 }
@@ -813,6 +848,8 @@ export function decodeTask(json: TaskJson): Task {
     runMsMax: json.run_ms_max ?? 0,
     startByMs: json.start_by_ms ?? 0,
     needsSuccess: json.needs_success ?? false,
+    startedMs: json.started_ms ?? 0,
+    lastWorker: json.last_worker ?? "",
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -823,17 +860,25 @@ export interface TaskError {
   /** Unix time in milliseconds at which the attempt failed. */
   failedMs: number;
   message: string;
+  /** Unix time in milliseconds at which the attempt started, if known. */
+  startedMs: number;
+  /** Name of the attempt's worker. */
+  worker: string;
 }
 
 export interface TaskErrorJson {
   failed_ms?: number;
   message?: string;
+  started_ms?: number;
+  worker?: string;
 }
 
 export function decodeTaskError(json: TaskErrorJson): TaskError {
   return {
     failedMs: json.failed_ms ?? 0,
     message: json.message ?? "",
+    startedMs: json.started_ms ?? 0,
+    worker: json.worker ?? "",
   };
 }
 

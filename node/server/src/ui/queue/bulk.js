@@ -1,8 +1,8 @@
 // Bulk actions. Each counts its tasks and asks before it changes them.
 
-/** @import { Content, Count, Filter, QueueId, State, Task } from "../types.js" */
+/** @import { Content, Count, FailureGroup, Filter, QueueId, State, Task } from "../types.js" */
 import { post } from "../api.js";
-import { button, details, footnote } from "../components.js";
+import { button, details, footnote, timestampWithAge } from "../components.js";
 import { askToConfirm } from "../dialog.js";
 import { h } from "../dom.js";
 import { number, plural, preview, queueName } from "../format.js";
@@ -40,15 +40,17 @@ function targetStates({ action }, { state, error, fingerprint }) {
   return action === "RUN" || error || fingerprint ? FAILED : [];
 }
 
-/** @type {(bulk: BulkAction, id: QueueId, filter: Filter, signal: AbortSignal, pattern?: string) => Promise<void>} */
-async function actOnMatching(bulk, id, filter, signal, pattern) {
+/**
+ * @type {(bulk: BulkAction, id: QueueId, filter: Filter, signal: AbortSignal, group?: FailureGroup) => Promise<void>}
+ */
+async function actOnMatching(bulk, id, filter, signal, group) {
   const route = resource(id.namespace, "tasks");
   const states = targetStates(bulk, filter);
   const body = { action: bulk.action, filter: { ...apiFilter(filter), queue: id.queue, states } };
   notify("Counting tasks…");
   const count = await /** @type {Promise<Count>} */ (post(`${route}:count`, body)).finally(() => notify(""));
   if (count.tasks === 0) return notify(`No tasks to ${bulk.label.toLowerCase()}.`);
-  const shown = { ...filter, fingerprint: pattern || filter.fingerprint };
+  const shown = { ...filter, fingerprint: group?.pattern || filter.fingerprint };
   const entries = [
     ["Queue", queueName(id)],
     [
@@ -59,8 +61,12 @@ async function actOnMatching(bulk, id, filter, signal, pattern) {
         .join(" or "),
     ],
     ...FILTER_FIELDS.map((field) => [FILTER_LABELS[field], fieldText(shown, field)]),
+    ["First failure", group && timestampWithAge(group.first_ms)],
+    ["Last failure", group && timestampWithAge(group.last_ms)],
   ];
-  const scope = [details(entries, "scope"), footnote("Tasks that start to match in the meantime are included.")];
+  const later = `Tasks that are created, fail or finish after this count are ${count.before_ms ? "left out" : "included"}.`;
+  const scope = [details(entries, "scope"), footnote(later)];
+  if (count.before_ms) body.filter.before_ms = Math.min(count.before_ms, body.filter.before_ms || Infinity);
   if (!(await confirmAction(bulk, count, scope, signal))) return;
   let [changed, more] = [0, true];
   try {
@@ -83,16 +89,16 @@ async function actOnMatching(bulk, id, filter, signal, pattern) {
  * Buttons for all tasks that match a filter.
  * @param {QueueId} id
  * @param {Filter} filter
- * @param {{ counts: Record<string, number>, suffix: string, pattern?: string, signal: AbortSignal }} options
- *   `counts` has the tasks by state, and `pattern` describes the filter's failure group.
+ * @param {{ counts: Record<string, number>, suffix: string, group?: FailureGroup, signal: AbortSignal }} options
+ *   `counts` has the tasks by state, and `group` is the filter's failure group.
  */
-export function matchingButtons(id, filter, { counts, suffix, pattern, signal }) {
+export function matchingButtons(id, filter, { counts, suffix, group, signal }) {
   return BULK_ACTIONS.map((bulk) => {
     const targets = targetStates(bulk, filter);
     const states = bulk.states.filter((state) => targets.length === 0 || targets.includes(state));
     return (
       countOf(counts, ...states) > 0 &&
-      button(`${bulk.label} ${suffix}`, () => actOnMatching(bulk, id, filter, signal, pattern))
+      button(`${bulk.label} ${suffix}`, () => actOnMatching(bulk, id, filter, signal, group))
     );
   });
 }

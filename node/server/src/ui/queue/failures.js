@@ -2,16 +2,27 @@
 
 /** @import { Content, FailureGroup, Filter, QueueId } from "../types.js" */
 import { post } from "../api.js";
-import { button, details, footnote, muted, section, taskLink, timestampWithAge } from "../components.js";
+import { badge, button, details, footnote, muted, section, taskLink, timestampWithAge } from "../components.js";
 import { h } from "../dom.js";
-import { number, plural } from "../format.js";
-import { redraw } from "../live.js";
+import { MINUTE_MS, age, number, plural } from "../format.js";
+import { polled, redraw } from "../live.js";
 import { FAILED, STATES, countOf } from "../states.js";
 import { queueUrl, resource } from "../urls.js";
 import { matchingButtons } from "./bulk.js";
 import { apiFilter } from "./filter.js";
 
-const GROUPS_SHOWN = 4;
+const GROUPS_SHOWN = 5;
+const OLD_MS = 24 * 60 * MINUTE_MS;
+
+/**
+ * Marks a group that has failures from before today's incident.
+ * @type {(group: FailureGroup) => Content}
+ */
+function period({ first_ms, last_ms }) {
+  const [first, last] = [Date.now() - first_ms, Date.now() - last_ms];
+  if (last > OLD_MS) return badge(`Last failed ${age(last)} ago`, "neutral");
+  return first > OLD_MS && badge(`Failing for ${age(first)}`, "warning");
+}
 
 /**
  * @param {QueueId} id
@@ -29,14 +40,16 @@ export function failureGroups(id, listFilter, signal) {
     const body = { filter: { ...apiFilter(filter), queue: id.queue } };
     /** @type {{ groups: FailureGroup[], other_tasks: number }} */
     const response = await post(`${resource(id.namespace, "tasks")}:failures`, body, signal);
-    // New groups go first. The others keep their order, or active ones would swap places under the pointer.
-    const order = groups.map((group) => group.fingerprint);
-    groups = response.groups.sort((a, b) => order.indexOf(a.fingerprint) - order.indexOf(b.fingerprint));
+    // Groups keep their order under the pointer, or a click could hit another one.
+    const order = document.querySelector("#failures:hover") ? groups.map((group) => group.fingerprint) : [];
+    const rank = (/** @type {FailureGroup} */ group) => [...order, group.fingerprint].indexOf(group.fingerprint);
+    groups = response.groups.sort((a, b) => rank(a) - rank(b));
     ungrouped = response.other_tasks;
   }
 
   /** @type {(group: FailureGroup) => Content} */
-  function renderGroup({ fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error, ...group }) {
+  function renderGroup(group) {
+    const { fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error } = group;
     const pattern = group.pattern || "No error message";
     const [own, counts] = [
       { ...filter, fingerprint },
@@ -56,9 +69,16 @@ export function failureGroups(id, listFilter, signal) {
     return h(
       "li",
       { "data-key": fingerprint },
-      h("h3", {}, h("b", {}, `${number(retryable + discarded)} ×`), " ", h("a", { href: queueUrl(id, own) }, pattern)),
+      h(
+        "h3",
+        {},
+        h("b", {}, `${number(retryable + discarded)} ×`),
+        " ",
+        h("a", { href: queueUrl(id, own) }, pattern),
+        period(group),
+      ),
       details(facts, "facts"),
-      h("div", { class: "controls" }, matchingButtons(id, own, { counts, suffix: "group", pattern, signal })),
+      h("div", { class: "controls" }, matchingButtons(id, own, { counts, suffix: "group", group, signal })),
       filter.fingerprint && example_error && h("pre", { tabindex: "0", "aria-label": "Example error" }, example_error),
     );
   }
@@ -81,6 +101,6 @@ export function failureGroups(id, listFilter, signal) {
     );
   }
 
-  const selectedPattern = () => groups.find((group) => group.fingerprint === filter.fingerprint)?.pattern;
-  return { load, render, selectedPattern };
+  const selected = () => groups.find((group) => group.fingerprint === filter.fingerprint);
+  return { load: polled(filter.payload_contains, load), render, selected };
 }

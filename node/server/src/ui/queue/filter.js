@@ -6,6 +6,7 @@ import { TIME_UNITS } from "../format.js";
 /** @type {Record<FilterField, string>} */
 export const FILTER_LABELS = {
   error: "Error contains",
+  payload_contains: "Payload contains",
   kind: "Kind",
   labels: "Labels",
   group: "Group",
@@ -98,7 +99,8 @@ export function editFilter(filter, typed) {
  */
 export function apiFilter({ state, labels, since, before, ...texts }) {
   return {
-    ...texts,
+    // During an upgrade, older members reject a field that they do not know, even if it is empty.
+    ...Object.fromEntries(Object.entries(texts).filter(([, text]) => text)),
     states: state ? [state] : [],
     labels: labels ? labels.split(",").map((label) => label.trim()) : [],
     since_ms: since ? timeOf("since", since) : 0,

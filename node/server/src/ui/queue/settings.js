@@ -12,12 +12,12 @@ const USAGE_WARNING = 0.8;
 /** @type {(share: number) => string} */
 const usageTone = (share) => (share >= 1 ? "danger" : share >= USAGE_WARNING ? "warning" : "info");
 
-/** @type {(paused: boolean, stats: Stats, limits?: Partial<Settings>) => Content} */
-export function queueBadges(paused, stats, { max_length, max_bytes } = {}) {
+/** @type {(paused: boolean, stats: Stats, limits?: Partial<Settings>, hasNoWorker?: boolean) => Content} */
+export function queueBadges(paused, stats, { max_length, max_bytes } = {}, hasNoWorker = false) {
   const length = max_length ? countOf(stats, ...UNFINISHED) / max_length : 0;
   const share = Math.max(length, max_bytes ? stats.unfinished_bytes / max_bytes : 0);
   const usage = share >= USAGE_WARNING && badge(share >= 1 ? "Full" : `${percent(share)} full`, usageTone(share));
-  return [paused && badge("Paused", "neutral"), usage];
+  return [paused && badge("Paused", "neutral"), usage, hasNoWorker && badge("No worker", "warning")];
 }
 
 /** @type {(used: number, limit: number, format: (value: number) => string) => Content} */
@@ -36,7 +36,7 @@ function usage(used, limit, format) {
 export function queueSettings(rules, stats) {
   const { max_length, max_bytes, running_max, group_running_max, starts_max, starts_per_ms, ordered, ...rest } = rules;
   const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...others } = rest;
-  const { group_starts_max, group_starts_per_ms, ...unknown } = others;
+  const { group_starts_max, group_starts_per_ms, keep_payloads, ...unknown } = others;
   /** @type {(value: number, format: (value: number) => string, fallback: string) => Content} */
   const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
   /** @type {(periodMs: number) => (count: number) => string} */
@@ -55,6 +55,7 @@ export function queueSettings(rules, stats) {
     ["Max backoff", setting(retry_ms_max, duration, "Default (1 h)")],
     ["Retention", setting(keep_ms, duration, "Default (1 d)")],
     ["Retention count", setting(keep_tasks, number, "Default (1,000,000)")],
+    ["Keep payloads", keep_payloads ? "On" : muted("Off")],
     ...Object.entries(unknown).map(([name, value]) => [fieldLabel(name), Boolean(value) && String(value)]),
   ]);
 }

@@ -1,16 +1,19 @@
 // A queue's tasks that match the filter, newest first.
 
-/** @import { Column, Content, Count, Filter, QueueId, Stats, Task } from "../types.js" */
+/** @import { Column, Content, Count, FailureGroup, Filter, QueueId, Stats, Task } from "../types.js" */
 import { getPage, post } from "../api.js";
 import { button, footnote, muted, section, stateBadge, tabs, taskLink, timestamp } from "../components.js";
 import { h } from "../dom.js";
-import { age, attempts, errorSummary, number, plural } from "../format.js";
-import { redraw, refresh } from "../live.js";
+import { age, attempts, decodeText, errorSummary, fromBase64, number, plural, preview } from "../format.js";
+import { polled, redraw, refresh } from "../live.js";
 import { PagedList } from "../paged-list.js";
-import { ALL_STATES, STATES, countOf } from "../states.js";
+import { ALL_STATES, STATES, countOf, sum } from "../states.js";
 import { queueUrl, resource } from "../urls.js";
 import { matchingButtons, selectionButtons } from "./bulk.js";
 import { apiFilter, hasFields } from "./filter.js";
+
+// Above this, a page is too large to poll with its payloads.
+const PAGE_PAYLOAD_BYTES_MAX = 256 * 1_024;
 
 /**
  * The time that Since and Before compare with.
@@ -27,6 +30,8 @@ function lastEvent({ state, finished_ms, errors, created_ms }) {
 const TASK_COLUMNS = [
   ["State", "", (task) => stateBadge(task.state)],
   ["Kind", "wide text", (task) => task.kind],
+  ["Group", "wider text", (task) => task.group],
+  ["Payload", "wide text", (task) => h("code", {}, preview(decodeText(fromBase64(task.payload)) ?? "", 60))],
   ["Attempts", "number wider", attempts],
   ["Time", "stacked", lastEvent],
   ["Last error", "stacked text", (task) => errorSummary(task.error)],
@@ -41,9 +46,14 @@ export function taskList(id, filter, signal) {
   const route = resource(id.namespace, "queues", id.queue);
   /** @type {Set<string>} */
   const selected = new Set();
+  let view = "FULL";
   const list = new PagedList(
     "tasks",
-    (paging) => getPage(route, "tasks", { ...apiFilter(filter), newest_first: true, ...paging }, signal),
+    async (paging) => {
+      const page = await getPage(route, "tasks", { ...apiFilter(filter), newest_first: true, view, ...paging }, signal);
+      if (sum(page.items, (task) => task.payload.length + task.result.length) > PAGE_PAYLOAD_BYTES_MAX) view = "BASIC";
+      return page;
+    },
     () => selected.size === 0,
   );
   /** @type {Count | undefined} */
@@ -51,7 +61,7 @@ export function taskList(id, filter, signal) {
 
   // Without other fields, the queue's counts by state are enough, and they need no scan.
   async function count() {
-    if (!hasFields(filter)) return;
+    if (!hasFields(filter) || filter.payload_contains) return;
     matching = await post(
       `${resource(id.namespace, "tasks")}:count`,
       { filter: { ...apiFilter(filter), queue: id.queue } },
@@ -87,8 +97,8 @@ export function taskList(id, filter, signal) {
     return tabs("Task states", items);
   }
 
-  /** @type {(tasks: Task[], stats: Stats, pattern?: string) => Content} */
-  function toolbar(tasks, stats, pattern) {
+  /** @type {(tasks: Task[], stats: Stats, group?: FailureGroup) => Content} */
+  function toolbar(tasks, stats, group) {
     let text, buttons;
     if (selected.size > 0) {
       const chosen = tasks.filter((task) => selected.has(task.id));
@@ -99,31 +109,37 @@ export function taskList(id, filter, signal) {
       buttons = matchingButtons(id, filter, {
         counts: stats,
         suffix: hasFields(filter) ? "matching" : "all",
-        pattern,
+        group,
         signal,
       });
     }
     return h("div", { class: "toolbar" }, muted(text), h("div", { class: "controls" }, buttons));
   }
 
-  /** @type {(stats: Stats, pattern?: string) => Content} */
-  function render(stats, pattern) {
+  /** @type {(stats: Stats, group?: FailureGroup) => Content} */
+  function render(stats, group) {
     const tasks = list.items ?? [];
     /** @type {Column<Task>} */
     const first = [
       withCheckbox("Select all shown", tasks, "Task"),
       "",
-      (task) => withCheckbox(`Select ${task.id}`, [task], taskLink(task.namespace, task.id)),
+      (task) =>
+        withCheckbox(
+          `Select ${task.id}`,
+          [task],
+          h("span", { class: "id", title: task.id }, taskLink(task.namespace, task.id)),
+        ),
     ];
     return section(
       "Tasks",
       stateTabs(stats),
       !list.items && h("p", { class: "card empty loading" }, "Searching…"),
-      tasks.length > 0 && toolbar(tasks, stats, pattern),
+      filter.payload_contains && footnote(`Searched ${list.percent ?? 0}% of the queue.`),
+      tasks.length > 0 && toolbar(tasks, stats, group),
       list.render([first, ...TASK_COLUMNS], (task) => task.id, hasFields(filter) ? "No tasks match." : "No tasks."),
       stats.available > 0 && footnote(`The oldest available task has waited ${age(stats.oldest_available_ms)}.`),
     );
   }
 
-  return { load: () => list.load(), count, render };
+  return { load: polled(filter.payload_contains, () => list.load()), count, render };
 }

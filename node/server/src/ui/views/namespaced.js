@@ -40,12 +40,20 @@ export function namespacedView({ segments: [namespace], signal }, { kind, isLive
   /** @type {string[] | undefined} */
   let namespaces;
 
+  async function firstWithItems() {
+    for (const one of (namespaces ?? []).slice(0, NAMESPACE_LINKS_MAX)) {
+      const page = await getPage(resource(one), kind, { page_size: 1 }, signal).catch(() => undefined);
+      if (page?.items.length) return one;
+    }
+    return namespaces?.[0];
+  }
+
   return {
     title,
     async load() {
       // Only a convenience: the caller may be allowed to read records but no queues.
       namespaces ??= await listNamespaces().catch(() => undefined);
-      namespace ||= lastNamespace ?? namespaces?.[0] ?? "default";
+      namespace ||= lastNamespace ?? (await firstWithItems()) ?? "default";
       await list.load();
       lastNamespace = namespace;
     },

@@ -3,7 +3,8 @@
 /** @import { Column, Content, Handler, Route, View } from "../types.js" */
 /** @import { Counter, ListedQueue, Member, Sample, State, Stats } from "../types.js" */
 import { API_PAGE_MAX, get, getPage } from "../api.js";
-import { charts, sparkline } from "../charts.js";
+import { chartPanel } from "../chart-panel.js";
+import { sparkline } from "../charts.js";
 import {
   badge,
   button,
@@ -20,7 +21,7 @@ import {
 import { h } from "../dom.js";
 import { age, number, plural, queueName } from "../format.js";
 import { needsHistory, ratePerMinute, recordSample } from "../history.js";
-import { refresh } from "../live.js";
+import { redraw, refresh } from "../live.js";
 import { queueBadges } from "../queue/settings.js";
 import { FAILED, STATES, countOf, sum } from "../states.js";
 import { queryString, queueUrl, viewUrl } from "../urls.js";
@@ -68,7 +69,7 @@ function rateColumn(label, counter) {
 
 /** @type {Column<Row>[]} */
 const QUEUE_COLUMNS = [
-  ["Queue", "", (queue) => [queueLink(queue), queueBadges(queue.paused, queue.stats, queue)]],
+  ["Queue", "", (queue) => [queueLink(queue), queueBadges(queue.paused, queue.stats, queue, queue.no_worker)]],
   countColumn("AVAILABLE", "number"),
   countColumn("RUNNING", "number wide"),
   countColumn("RETRYABLE", "number"),
@@ -79,6 +80,22 @@ const QUEUE_COLUMNS = [
   rateColumn("Failed/min", "failed_total"),
   ["Backlog", "wide", ({ history }) => sparkline(history)],
 ];
+
+/**
+ * By column. The greatest goes first, and ties stay in the order of their names.
+ * @type {Map<string, (row: Row) => number>}
+ */
+const SORT_KEYS = new Map([
+  ["Queue", () => 0],
+  ["Available", (/** @type {Row} */ { stats }) => stats.available],
+  ["Running", ({ stats }) => stats.running],
+  ["Retrying", ({ stats }) => stats.retryable],
+  ["Dead-lettered", ({ stats }) => stats.discarded],
+  ["Oldest", ({ stats }) => stats.oldest_available_ms],
+  ["Created/min", ({ history }) => ratePerMinute(history, "created_total") ?? 0],
+  ["Completed/min", ({ history }) => ratePerMinute(history, "completed_total") ?? 0],
+  ["Failed/min", ({ history }) => ratePerMinute(history, "failed_total") ?? 0],
+]);
 
 /** @type {(member: Member) => Content} */
 function memberStatus(member) {
@@ -106,6 +123,28 @@ export function overviewView({ query }) {
   let queues;
   /** @type {Member[] | undefined} */
   let members;
+  let order = query.get("sort") ?? "Queue";
+  const charts = chartPanel();
+
+  const updateUrl = () =>
+    history.replaceState(null, "", viewUrl() + queryString({ prefix: filter, sort: order !== "Queue" && order }));
+
+  /** @type {(column: Column<Row>) => Column<Row>} */
+  function sortable([label, style, cellOf]) {
+    if (typeof label !== "string" || !SORT_KEYS.has(label)) return [label, style, cellOf];
+    const onclick = () => {
+      order = label;
+      updateUrl();
+      redraw();
+    };
+    return [h("button", { class: "sort", "aria-pressed": String(order === label), onclick }, label), style, cellOf];
+  }
+
+  /** @type {(queues: Row[]) => Row[]} */
+  function sorted(queues) {
+    const keyOf = SORT_KEYS.get(order) ?? (() => 0);
+    return [...queues].sort((a, b) => keyOf(b) - keyOf(a));
+  }
 
   async function loadQueues() {
     const typed = filter;
@@ -117,12 +156,13 @@ export function overviewView({ query }) {
     queues = page.items.map((queue) => ({ ...queue, history: recordSample(queue) }));
     hasMore = page.next !== "";
     emptyText = typed ? `No queue starts with ${typed}.` : "No queues yet. A queue is created on first use.";
+    await charts.load({ namespace, prefix, page_size: pageSize });
   }
 
   /** @type {Handler} */
   const setFilter = ({ target }) => {
     filter = /** @type {HTMLInputElement} */ (target).value.trim();
-    history.replaceState(null, "", viewUrl() + queryString({ prefix: filter }));
+    updateUrl();
     refresh();
   };
   const showMore = () => {
@@ -161,11 +201,13 @@ export function overviewView({ query }) {
         [],
         textField("Filter", { value: filter, placeholder: "prefix or namespace/prefix", oninput: setFilter }),
       ),
-      queues?.[0] && [summary(queues.map(({ stats }) => stats)), charts(queues.map(({ history }) => history))],
-      table("queues", QUEUE_COLUMNS, queues, queueName, emptyText),
+      queues?.[0] && [summary(queues.map(({ stats }) => stats)), charts.render(queues.map(({ history }) => history))],
+      table("queues", QUEUE_COLUMNS.map(sortable), queues && sorted(queues), queueName, emptyText),
       queues &&
         hasMore &&
-        footnote(`Totals cover the ${plural(queues.length, "queue")} shown. Use the filter to find others.`),
+        footnote(
+          `Totals and sorting cover the ${plural(queues.length, "queue")} shown. Use the filter to find others.`,
+        ),
       hasMore && pageSize < API_PAGE_MAX && button("Show more queues", showMore, "more"),
       members && renderMembers(members),
     ],

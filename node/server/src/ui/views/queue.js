@@ -2,8 +2,8 @@
 
 /** @import { Route, Sample, Settings, Stats, View } from "../types.js" */
 import { get, getPage, hasReason, post } from "../api.js";
-import { charts } from "../charts.js";
-import { breadcrumb, button, heading, link, section } from "../components.js";
+import { chartPanel } from "../chart-panel.js";
+import { breadcrumb, button, footnote, heading, link, section } from "../components.js";
 import { byId } from "../dom.js";
 import { queueName } from "../format.js";
 import { needsHistory, recordSample } from "../history.js";
@@ -14,6 +14,7 @@ import { filterFromUrl } from "../queue/filter.js";
 import { queueBadges, queueSettings } from "../queue/settings.js";
 import { taskList } from "../queue/task-list.js";
 import { FAILED } from "../states.js";
+import { createTask } from "../task/editor.js";
 import { resource } from "../urls.js";
 
 /** @type {(route: Route) => View} */
@@ -28,6 +29,8 @@ export function queueView({ segments: [namespace, name, state], query, signal })
   let queue;
   /** @type {Sample[]} */
   let history;
+  let hasNoWorker = false;
+  const charts = chartPanel();
 
   /** @type {() => Promise<NonNullable<typeof queue>>} */
   async function getQueue() {
@@ -38,11 +41,6 @@ export function queueView({ segments: [namespace, name, state], query, signal })
       if (!hasReason(error, "FEATURE_NOT_ACTIVE")) throw error;
       return { paused: false, stats: await get(`${route}/stats`) };
     }
-  }
-
-  async function getRecent() {
-    const { items } = await getPage(resource(namespace), "queues", { prefix: name, page_size: 1, recent: true });
-    return items.find((listed) => listed.queue === name)?.recent;
   }
 
   async function togglePause() {
@@ -56,9 +54,13 @@ export function queueView({ segments: [namespace, name, state], query, signal })
     // A link to one state is about its tasks, which are below the fold on a small screen.
     reveal: filter.state && (FAILED.includes(filter.state) ? "#failures li, .tabs" : ".tabs"),
     async load() {
-      const recent = needsHistory(id) ? await getRecent() : undefined;
+      const query = { namespace, prefix: name, page_size: 1 };
+      const { items } = await getPage("", "queues", { ...query, recent: needsHistory(id) });
+      const listed = items.find((one) => one.queue === name);
       queue = await getQueue();
-      history = recordSample({ ...id, stats: queue.stats, recent });
+      history = recordSample({ ...id, stats: queue.stats, recent: listed?.recent });
+      hasNoWorker = listed?.no_worker ?? false;
+      await charts.load(query, (one) => one.queue === name);
     },
     loadList: tasks.load,
     scans: [tasks.count, failures.load],
@@ -66,14 +68,18 @@ export function queueView({ segments: [namespace, name, state], query, signal })
       breadcrumb(link("Queues")),
       heading(
         queueName(id),
-        queue && queueBadges(queue.paused, queue.stats, queue.rules),
+        queue && queueBadges(queue.paused, queue.stats, queue.rules, hasNoWorker),
+        queue && button("Create task", () => createTask(id, signal)),
         queue?.rules && button(queue.paused ? "Resume" : "Pause", togglePause),
       ),
       queue && [
-        charts([history]),
+        charts.render([history]),
         renderFilter(),
+        filter.payload_contains &&
+          !queue.rules?.keep_payloads &&
+          footnote("This queue does not keep the payloads of completed tasks, so they are not searched."),
         failures.render(),
-        tasks.render(queue.stats, failures.selectedPattern()),
+        tasks.render(queue.stats, failures.selected()),
         queue.rules && section("Settings", queueSettings(queue.rules, queue.stats)),
       ],
     ],

@@ -1,7 +1,7 @@
 // One task: its state, fields, errors and payload.
 
 /** @import { Content, Route, State, Task, View } from "../types.js" */
-import { get, hasReason, listNamespaces, post } from "../api.js";
+import { get, hasReason, listNamespaces, post, remove } from "../api.js";
 import {
   breadcrumb,
   button,
@@ -15,12 +15,15 @@ import {
   timestamp,
   valueSection,
 } from "../components.js";
+import { askToConfirm } from "../dialog.js";
 import { byId, h } from "../dom.js";
 import { attempts, byteSize, duration, fieldLabel, fromBase64, number } from "../format.js";
-import { refresh } from "../live.js";
+import { goTo, refresh } from "../live.js";
 import { UNFINISHED } from "../states.js";
+import { attemptsSection } from "../task/attempts.js";
+import { createTask } from "../task/editor.js";
 import { workflowSection } from "../task/workflow.js";
-import { resource } from "../urls.js";
+import { queueUrl, resource } from "../urls.js";
 
 /** @typedef {Record<string, { description?: string }>} Schema */
 
@@ -71,7 +74,7 @@ function explainState(task) {
 const PRESENTED_FIELDS =
   `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state
   attempts abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children
-  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms`.split(/\s+/);
+  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms started_ms last_worker`.split(/\s+/);
 
 /** @type {Schema} */
 let taskSchema;
@@ -160,6 +163,7 @@ function taskBody(task) {
   return [
     h("p", { class: "lead" }, explainState(task)),
     taskDetails(task),
+    attemptsSection(task),
     lastError,
     valueSection("Payload", fromBase64(task.payload), task.id),
     valueSection("Result", fromBase64(task.result), task.id),
@@ -168,7 +172,7 @@ function taskBody(task) {
 }
 
 /** @type {(route: Route) => View} */
-export function taskView({ segments: [namespace, id] }) {
+export function taskView({ segments: [namespace, id], signal }) {
   const route = resource(namespace, "tasks", id);
   /** @type {Task | undefined} */
   let task;
@@ -186,10 +190,22 @@ export function taskView({ segments: [namespace, id] }) {
     return task && states.includes(task.state) && !isHeld && button(label, run, verb === "run" && "primary");
   }
 
+  /** @type {(task: Task) => Content} */
+  function otherButtons(task) {
+    const warning = h("p", { class: "danger" }, "Deleting cannot be undone.");
+    const deleteTask = async () => {
+      if (!(await askToConfirm("Delete the task", "destructive", warning, signal))) return;
+      await remove(route);
+      goTo(queueUrl(task));
+    };
+    return [button("Rerun", () => createTask(task, signal, task)), button("Delete", deleteTask)];
+  }
+
   return {
     title: id,
     async load() {
       // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
+      /** @type {Task} */
       const basic = await get(route);
       await workflow.load(basic);
       const current = JSON.stringify(basic);
@@ -200,7 +216,7 @@ export function taskView({ segments: [namespace, id] }) {
     },
     render: () => [
       breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
-      heading(id, task && stateBadge(task.state), TASK_ACTIONS.map(actionButton)),
+      heading(id, task && stateBadge(task.state), TASK_ACTIONS.map(actionButton), task && otherButtons(task)),
       task && taskBody(task),
       workflow.render(),
     ],

@@ -1,8 +1,8 @@
-// Workers do not register with the store, so this view derives them from the running tasks.
+// Workers: those that claim tasks, and those that run some.
 
-/** @import { Column, Content, Page, Query, Route, Task, View } from "../types.js" */
-import { API_PAGE_MAX, getPage } from "../api.js";
-import { footnote, heading, muted, queueLink, section, table, taskLink } from "../components.js";
+/** @import { Column, Content, ListedWorker, Page, Query, QueueId, Route, Task, View } from "../types.js" */
+import { API_PAGE_MAX, get, getPage, hasReason } from "../api.js";
+import { badge, footnote, heading, muted, queueLink, section, table, taskLink } from "../components.js";
 import { h } from "../dom.js";
 import { attempts, number, plural, preview, queueName } from "../format.js";
 import { path, resource } from "../urls.js";
@@ -12,18 +12,39 @@ const RUNNING_ROWS_MAX = 200;
 /** @type {(name: string) => Content} */
 const workerName = (name) => name || muted("Unnamed");
 
-/** @type {(worker: [string, Task[]]) => Content} */
-function workerQueues([, tasks]) {
-  const byQueue = new Map(tasks.map((task) => [queueName(task), task]));
-  return [...byQueue.values()].map((task, index) => [index > 0 && ", ", queueLink(task)]);
+/** @typedef {{ name: string, queues: Map<string, QueueId>, running: number }} Worker */
+
+/** @type {Column<Worker>[]} */
+const WORKER_COLUMNS = [
+  ["Worker", "", ({ name, running }) => [workerName(name), running === 0 && badge("Idle", "neutral")]],
+  ["Queues", "text", ({ queues }) => [...queues.values()].map((id, index) => [index > 0 && ", ", queueLink(id)])],
+  ["Running", "number", ({ running }) => number(running)],
+];
+
+/** @type {(claiming: ListedWorker[], running: Task[]) => Worker[]} */
+function byWorker(claiming, running) {
+  /** @type {Map<string, Worker>} */
+  const workers = new Map();
+  for (const item of [...claiming, ...running]) {
+    const worker = workers.get(item.worker) ?? { name: item.worker, queues: new Map(), running: 0 };
+    workers.set(item.worker, worker);
+    worker.queues.set(queueName(item), item);
+    if ("id" in item) worker.running += 1;
+  }
+  return [...workers.values()].sort((a, b) => a.name.localeCompare(b.name));
 }
 
-/** @type {Column<[string, Task[]]>[]} */
-const WORKER_COLUMNS = [
-  ["Worker", "", ([name]) => workerName(name)],
-  ["Queues", "text", workerQueues],
-  ["Running", "number", ([, tasks]) => number(tasks.length)],
-];
+/** @type {(signal: AbortSignal) => Promise<ListedWorker[]>} */
+async function listClaiming(signal) {
+  try {
+    /** @type {{ workers: ListedWorker[] }} */
+    const { workers } = await get("workers", {}, signal);
+    return workers;
+  } catch (error) {
+    if (hasReason(error, "FEATURE_NOT_ACTIVE")) return [];
+    throw error;
+  }
+}
 
 /** @type {Column<Task>[]} */
 const RUNNING_COLUMNS = [
@@ -51,7 +72,7 @@ async function listAll(fetchPage, enough = Infinity) {
 export function workersView({ signal }) {
   /** @type {Task[]} */
   let tasks = [];
-  /** @type {Map<string, Task[]> | undefined} */
+  /** @type {Worker[] | undefined} */
   let workers;
 
   return {
@@ -68,13 +89,12 @@ export function workersView({ signal }) {
         );
       }
       tasks = running.flat().sort((a, b) => a.worker.localeCompare(b.worker));
-      workers = new Map(tasks.map((task) => [task.worker, []]));
-      for (const task of tasks) workers.get(task.worker)?.push(task);
+      workers = byWorker(await listClaiming(signal), tasks);
     },
     render: () => [
       heading("Workers"),
-      h("p", { class: "lead" }, "Workers that hold a lease on a task. Idle workers are not listed."),
-      table("workers", WORKER_COLUMNS, workers && [...workers], ([name]) => name, "No tasks are running."),
+      h("p", { class: "lead" }, "Workers that run a task, or have recently asked for one."),
+      table("workers", WORKER_COLUMNS, workers, ({ name }) => name, "No workers."),
       tasks.length > 0 &&
         section(
           "Running tasks",

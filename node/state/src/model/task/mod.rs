@@ -9,6 +9,7 @@ mod new_task;
 mod payload;
 mod phase;
 mod row;
+mod start;
 mod state;
 mod view;
 
@@ -20,5 +21,6 @@ pub use self::new_task::*;
 pub use self::payload::*;
 pub use self::phase::*;
 pub use self::row::*;
+pub use self::start::*;
 pub use self::state::*;
 pub use self::view::*;

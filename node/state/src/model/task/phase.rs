@@ -54,6 +54,9 @@ pub enum Phase {
     AvailableOverdue,
     /// Running with a lease duration, in milliseconds, that differs from the task's own.
     RunningFor(RunningLease, u32),
+    // From feature level 8 on:
+    /// Completed in a queue that keeps payloads as history.
+    CompletedWithPayload(Completion),
 }
 
 impl Phase {
@@ -66,7 +69,7 @@ impl Phase {
         }
     }
 
-    /// The phase of a discarded or cancelled task after its payload is evicted.
+    /// The phase of a finished task after its payload is evicted.
     pub(crate) fn without_payload(&self) -> Phase {
         match *self {
             Phase::DiscardedWithPayload { finished_ms } => Phase::Discarded { finished_ms },
@@ -74,6 +77,7 @@ impl Phase {
                 finished_ms,
                 has_payload: false,
             },
+            Phase::CompletedWithPayload(ref done) => Phase::Completed(done.clone()),
             ref other => other.clone(),
         }
     }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Feature, Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime};
+use crate::model::{
+    AttemptStart, Feature, Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime,
+};
 use limits::RESPONSE_ROW_BYTES;
 
 /// See `format/task.rs` for the stored form. There are millions of these, so every byte matters.
@@ -81,7 +83,7 @@ impl TaskRow {
             | Phase::AvailableOverdue => TaskState::Available,
             Phase::Running(_) | Phase::RunningFor(..) => TaskState::Running,
             Phase::Retryable { .. } | Phase::Backoff { .. } => TaskState::Retryable,
-            Phase::Completed(_) => TaskState::Completed,
+            Phase::Completed(_) | Phase::CompletedWithPayload(_) => TaskState::Completed,
             Phase::Discarded { .. } | Phase::DiscardedWithPayload { .. } => TaskState::Discarded,
             Phase::Cancelled { .. } | Phase::Replaced { .. } => TaskState::Cancelled,
             Phase::Pending => TaskState::Pending,
@@ -90,7 +92,7 @@ impl TaskRow {
 
     pub fn finished_ms(&self) -> Option<WallTime> {
         match &self.history().phase {
-            Phase::Completed(done) => Some(done.finished_ms),
+            Phase::Completed(done) | Phase::CompletedWithPayload(done) => Some(done.finished_ms),
             Phase::Discarded { finished_ms }
             | Phase::DiscardedWithPayload { finished_ms }
             | Phase::Cancelled { finished_ms, .. }
@@ -115,6 +117,11 @@ impl TaskRow {
             bytes: self.payload_bytes as usize,
             hash: self.payload_hash,
         })
+    }
+
+    /// Whether the task is unfinished, or can be retried.
+    pub(crate) fn may_run(&self) -> bool {
+        self.payload().is_some() && self.state() != TaskState::Completed
     }
 
     /// The task's position among the available tasks of its queue. Up to feature level 4, a task that becomes available
@@ -161,7 +168,7 @@ impl TaskRow {
     pub fn result_bytes(&self) -> u64 {
         let history = self.history();
         let result = match &history.phase {
-            Phase::Completed(done) => done.result.len(),
+            Phase::Completed(done) | Phase::CompletedWithPayload(done) => done.result.len(),
             _ => 0,
         };
         (result + history.error.as_ref().map_or(0, |text| text.len())) as u64
@@ -187,6 +194,8 @@ pub struct History {
     /// Makes the last settle idempotent, even after a failure that will be retried.
     pub last_settle: Option<LastSettle>,
     pub error: Option<Box<str>>,
+    /// Of the current or last attempt.
+    pub start: Option<Arc<AttemptStart>>,
 }
 
 impl History {
@@ -215,6 +224,7 @@ impl History {
             token: 0,
             last_settle: None,
             error: None,
+            start: None,
         }
     }
 }

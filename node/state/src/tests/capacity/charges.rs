@@ -77,7 +77,8 @@ const SHAPES: [(&str, Shape); 15] = [
 #[test]
 fn charges_cover_the_allocated_memory_without_much_waste() {
     let ratios = SHAPES.map(|(shape, add)| {
-        let mut world = world();
+        // The latest level stores most.
+        let mut world = latest_world();
         world.one(budgets(1 << 30, 1 << 30));
         let allocated = allocation_counter::measure(|| {
             (0..ROWS).for_each(|at| add(world.client("a"), at));

@@ -3,6 +3,7 @@
 mod charges;
 mod eviction;
 mod floods;
+mod kept_payloads;
 mod rejections;
 mod survey;
 mod workers;

@@ -47,6 +47,8 @@ class TaskFilter(TypedDict, total=False):
     group: str
     error: str
     """Text in the last error, ignoring ASCII case."""
+    payload_contains: str
+    """Text in the payload, if that is still stored, ignoring ASCII case."""
     fingerprint: str
     """A failure group."""
     after: datetime | Seconds
@@ -335,9 +337,8 @@ class TaskOperations(BaseClient):
 def _filter_fields(filters: TaskFilter) -> dict[str, object]:
     """Return only the given fields, because older stores reject unknown ones."""
     fields: dict[str, Any] = dict(filters)
-    _reject_empty(
-        {name: value for name, value in fields.items() if name in {"group", "error", "fingerprint"}}
-    )
+    texts = {"group", "error", "payload_contains", "fingerprint"}
+    _reject_empty({name: value for name, value in fields.items() if name in texts})
     for name, field in ("after", "since_ms"), ("before", "before_ms"):
         if name in fields:
             fields[field] = _past_ms(fields.pop(name))

@@ -108,6 +108,9 @@ class QueueRules(TypedDict, total=False):
     window. At most 1,000,000."""
     group_starts_per: Seconds
     """Period of the rate limit per group. Defaults to 1 second. At most 1 day."""
+    keep_payloads: bool
+    """Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
+    They take only spare storage, and are the first history to be evicted."""
 
 
 class QueueStats(TypedDict):
@@ -199,6 +202,10 @@ class TaskFields:
     never."""
     needs_success: bool = False
     """Whether the task runs only if all its children complete."""
+    started: datetime | None = None
+    """Time at which the latest attempt started, if known."""
+    last_worker: str = ""
+    """Name of the worker of the latest attempt, once that has ended."""
     traceparent: str = ""
     tracestate: str = ""
 
@@ -240,6 +247,8 @@ class TaskFields:
             run_max=get("run_ms_max", 0) / 1_000,
             start_by=moment(get("start_by_ms", 0)),
             needs_success=get("needs_success", False),
+            started=moment(get("started_ms", 0)),
+            last_worker=get("last_worker", ""),
             traceparent=get("traceparent", ""),
             tracestate=get("tracestate", ""),
         )

@@ -1,0 +1,47 @@
+//! Runs a task again, as a new task.
+
+use anyhow::ensure;
+use taskstore_api::v1;
+
+use super::args::Payload;
+use super::show::print_created;
+use crate::cli::connection::Session;
+
+pub async fn run(store: &Session, id: String, payload: Payload) -> anyhow::Result<()> {
+    let request = v1::GetRequest {
+        namespace: store.namespace.clone(),
+        id,
+        view: v1::View::Full.into(),
+        ..Default::default()
+    };
+    let task = store.client.get(request).await?;
+    let payload = if payload.payload.is_some() || payload.payload_file.is_some() {
+        payload.read()?
+    } else {
+        ensure!(
+            task.payload.len() as u64 == task.payload_bytes,
+            "the payload of {} is no longer stored; pass --payload, and see `queue set --keep-payloads true`",
+            task.id
+        );
+        task.payload
+    };
+    let copy = v1::NewTask {
+        payload,
+        kind: task.kind,
+        content_type: task.content_type,
+        priority: task.priority,
+        lease_ms: task.lease_ms,
+        attempts_max: task.attempts_max,
+        group: task.group,
+        labels: task.labels,
+        run_ms_max: task.run_ms_max,
+        ..Default::default()
+    };
+    let request = v1::CreateRequest {
+        namespace: task.namespace,
+        queue: task.queue,
+        task: Some(copy),
+    };
+    store.print(&store.client.create(request).await?, print_created);
+    Ok(())
+}
