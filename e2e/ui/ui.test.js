@@ -377,7 +377,7 @@ test("user data in tasks stays text", async () => {
   await assertNoInjection();
   await open("#/tasks/shop/bad");
   await page.getByRole("dialog").waitFor({ state: "detached" });
-  const payload = await page.getByLabel("Payload").textContent();
+  const payload = await field("Payload").textContent();
   assert.ok(payload.includes(JSON.stringify(MARKUP)), payload);
   assert.ok(payload.includes('\n  "big": 12345678901234567890'), "no digit is rounded");
   assert.equal(await page.getByText("[object Object]").count(), 0);

@@ -52,23 +52,17 @@ const WaitChildren Wait = "CHILDREN"
 // The queue is paused.
 const WaitPause Wait = "PAUSE"
 
-// The queue is at its concurrency limit.
+// The queue is at its concurrency limit, or the task has `namespace_full`.
 const WaitQueueLimit Wait = "QUEUE_LIMIT"
 
 // The task's group is at its concurrency limit.
 const WaitGroupLimit Wait = "GROUP_LIMIT"
 
-// The queue is at its rate limit.
+// The queue or the task's group is at its rate limit.
 const WaitRate Wait = "RATE"
 
 // Other tasks are ahead in the queue.
 const WaitTurn Wait = "TURN"
-
-// The namespace is full, and has no space for another lease until a running task ends.
-const WaitCapacity Wait = "CAPACITY"
-
-// The task's group is at its rate limit.
-const WaitGroupRate Wait = "GROUP_RATE"
 
 // Options are the options of a new task. All are optional.
 type Options struct {
@@ -304,6 +298,10 @@ type TaskInfo struct {
 	// Name of the worker of the latest attempt, once that has ended.
 	LastWorker string
 
+	// Whether the task waits because its namespace has no space for another lease, until a running task
+	// ends.
+	NamespaceFull bool
+
 	Traceparent string
 
 	Tracestate string
@@ -348,6 +346,7 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.NeedsSuccess = w.NeedsSuccess
 	m.StartedAt = time.Time(w.StartedMs)
 	m.LastWorker = w.LastWorker
+	m.NamespaceFull = w.NamespaceFull
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m

@@ -2084,6 +2084,9 @@ pub struct Task {
     /// Name of the worker of the latest attempt, once that has ended.
     #[prost(string, tag = "35")]
     pub last_worker: ::prost::alloc::string::String,
+    /// Whether the task waits because its namespace has no space for another lease, until a running task ends.
+    #[prost(bool, tag = "36")]
+    pub namespace_full: bool,
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
     #[prost(string, tag = "101")]
@@ -3583,18 +3586,14 @@ pub enum Wait {
     Children = 4,
     /// The queue is paused.
     Pause = 5,
-    /// The queue is at its concurrency limit.
+    /// The queue is at its concurrency limit, or the task has `namespace_full`.
     QueueLimit = 6,
     /// The task's group is at its concurrency limit.
     GroupLimit = 7,
-    /// The queue is at its rate limit.
+    /// The queue or the task's group is at its rate limit.
     Rate = 8,
     /// Other tasks are ahead in the queue.
     Turn = 9,
-    /// The namespace is full, and has no space for another lease until a running task ends.
-    Capacity = 10,
-    /// The task's group is at its rate limit.
-    GroupRate = 11,
 }
 impl Wait {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3613,8 +3612,6 @@ impl Wait {
             Self::GroupLimit => "WAIT_GROUP_LIMIT",
             Self::Rate => "WAIT_RATE",
             Self::Turn => "WAIT_TURN",
-            Self::Capacity => "WAIT_CAPACITY",
-            Self::GroupRate => "WAIT_GROUP_RATE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3630,8 +3627,6 @@ impl Wait {
             "WAIT_GROUP_LIMIT" => Some(Self::GroupLimit),
             "WAIT_RATE" => Some(Self::Rate),
             "WAIT_TURN" => Some(Self::Turn),
-            "WAIT_CAPACITY" => Some(Self::Capacity),
-            "WAIT_GROUP_RATE" => Some(Self::GroupRate),
             _ => None,
         }
     }

@@ -143,7 +143,7 @@ fn check(workflow: &v1::Workflow) {
         broken("a group has exceeded its rate limit");
     }
     for step in &workflow.steps {
-        if step.waits_for() == v1::Wait::GroupRate {
+        if step.waits_for() == v1::Wait::Rate {
             reach(Milestone::GroupThrottled);
         }
         let children = || {

@@ -16,6 +16,8 @@ OMITTED = {
     "list_failures": "for operators, who have the CLI",
     "list_members": "for operators, who have the CLI",
     "list_queues_of_all": "a client belongs to one namespace",
+    "list_workers": "for operators, who have the web UI",
+    "list_workers_of_all": "the same",
     "settle_batch": "optional: it counts as the operations of its items",
 }
 """The operations that a client need not call."""

@@ -44,6 +44,6 @@ def test_group_rate_limit_throttles_each_group_alone(driver: Driver, store: Stor
     store.create("a1", "a2", group="acme")
     store.create("g1", "g2", group="globex")
     assert [task["id"] for task in driver.claim(tasks_max=9)] == ["a1", "g1"]
-    assert store.task("a2")["waits_for"] == "GROUP_RATE"
+    assert store.task("a2")["waits_for"] == "RATE"
     driver.call("set_group_rate", every_ms=200)
     assert len(driver.claim(tasks_max=9)) == 2

@@ -20,6 +20,11 @@ const OPTIONAL_ENUMS: [(&str, &str); 2] = [("SettleResponse", "state"), ("Task",
 
 pub static DOCUMENT: LazyLock<String> = LazyLock::new(|| document().to_string());
 
+/// Requests share the schema of queue settings, so a new setting must not be required.
+fn is_later_setting(of: &Message, field: &Field) -> bool {
+    of.name == "QueueRules" && field.number > 13
+}
+
 fn document() -> Value {
     let mut schemas = Schemas(Map::new());
     let mut paths = Map::new();
@@ -202,6 +207,7 @@ impl Schemas {
                 // A lease must be fully identified.
                 (Direction::Request { .. }, _) => field.within.is_some() && !is_leased,
                 (Direction::Response, Kind::Bytes { .. }) => false,
+                (Direction::Response, _) if is_later_setting(of, field) => false,
                 (Direction::Response, Kind::Name(_)) => {
                     !OPTIONAL_ENUMS.contains(&(of.name, field.name))
                 }

@@ -11,7 +11,8 @@ use crate::cli::output::table::{fields, is_set, print_lines};
 use crate::cli::output::time;
 
 /// Fields that `print_task` formats itself.
-const SUMMARIZED: [&str; 12] = [
+const SUMMARIZED: [&str; 13] = [
+    "namespace_full",
     "namespace",
     "queue",
     "id",

@@ -13,11 +13,12 @@ pub fn wait_reason(task: &v1::Task) -> Option<String> {
         Wait::Retry => "it is in retry backoff",
         Wait::Children => "it has unfinished children",
         Wait::Pause => "the queue is paused",
+        Wait::QueueLimit if task.namespace_full => {
+            "the namespace is full, and has no space for another lease"
+        }
         Wait::QueueLimit => "the queue is at its concurrency limit",
         Wait::GroupLimit => "its group is at its concurrency limit",
-        Wait::Rate => "the queue is at its rate limit",
-        Wait::Capacity => "the namespace is full, and has no space for another lease",
-        Wait::GroupRate => "its group is at its rate limit",
+        Wait::Rate => "the queue or its group is at its rate limit",
         Wait::Turn => "other tasks are ahead of it",
     };
     Some(match task.waits_until_ms {

@@ -47,6 +47,8 @@ impl State {
         if self.feature_level().has(Feature::ExtendedResponses) {
             let (waits_for, until_ms) = self.waits_for(row);
             (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
+            task.namespace_full =
+                waits_for == Wait::QueueLimit && self.start_capacity(row.queue) > 0;
             if let Some((running, _)) = history.phase.running() {
                 task.worker = String::from(&*running.holder.worker);
             }
@@ -154,10 +156,10 @@ impl State {
             .group(row.seq)
             .and_then(|group| self.group_throttled_until(row.queue, group))
         {
-            return (Wait::GroupRate, self.tables.meta.wall_time_at(at_ms));
+            return (Wait::Rate, self.tables.meta.wall_time_at(at_ms));
         }
         if self.lease_capacity(queue.namespace) == 0 {
-            return (Wait::Capacity, WallTime::NONE);
+            return (Wait::QueueLimit, WallTime::NONE);
         }
         let first = queue.dispatch_order(&self.tables.tasks, u64::MAX).next();
         match first.is_some_and(|first| first.seq == row.seq) {

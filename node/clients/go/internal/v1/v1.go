@@ -136,6 +136,7 @@ type Task struct {
 	NeedsSuccess   bool        `json:"needs_success,omitzero"`
 	StartedMs      Time        `json:"started_ms,omitzero"`
 	LastWorker     string      `json:"last_worker,omitzero"`
+	NamespaceFull  bool        `json:"namespace_full,omitzero"`
 	Traceparent    string      `json:"traceparent,omitzero"`
 	Tracestate     string      `json:"tracestate,omitzero"`
 }

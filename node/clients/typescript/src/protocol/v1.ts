@@ -769,6 +769,8 @@ export interface Task {
   startedMs: number;
   /** Name of the worker of the latest attempt, once that has ended. */
   lastWorker: string;
+  /** Whether the task waits because its namespace has no space for another lease, until a running task ends. */
+  namespaceFull: boolean;
   traceparent: string;
   tracestate: string;
 }
@@ -809,6 +811,7 @@ export interface TaskJson {
   needs_success?: boolean;
   started_ms?: number;
   last_worker?: string;
+  namespace_full?: boolean;
   traceparent?: string;
   tracestate?: string;
 }
@@ -850,6 +853,7 @@ export function decodeTask(json: TaskJson): Task {
     needsSuccess: json.needs_success ?? false,
     startedMs: json.started_ms ?? 0,
     lastWorker: json.last_worker ?? "",
+    namespaceFull: json.namespace_full ?? false,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -905,6 +909,4 @@ export type Wait =
   | "QUEUE_LIMIT"
   | "GROUP_LIMIT"
   | "RATE"
-  | "TURN"
-  | "CAPACITY"
-  | "GROUP_RATE";
+  | "TURN";

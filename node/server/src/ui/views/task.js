@@ -42,9 +42,7 @@ const WAIT_REASONS = {
   PAUSE: "Waiting: the queue is paused.",
   QUEUE_LIMIT: "Waiting: the queue is at its concurrency limit.",
   GROUP_LIMIT: "Waiting: its group is at its concurrency limit.",
-  RATE: "Waiting: the queue is at its rate limit.",
-  CAPACITY: "Waiting: the namespace is full, and has no space for another lease.",
-  GROUP_RATE: "Waiting: its group is at its rate limit.",
+  RATE: "Waiting: the queue or its group is at its rate limit.",
   TURN: "Waiting behind other tasks in the queue.",
 };
 
@@ -54,7 +52,10 @@ function explainState(task) {
   const explanations = {
     PENDING: () => "Waiting for its children to finish.",
     SCHEDULED: () => ["Delayed until ", timestamp(task.not_before_ms), "."],
-    AVAILABLE: () => WAIT_REASONS[task.waits_for] ?? "Waiting for a worker.",
+    AVAILABLE: () =>
+      task.namespace_full
+        ? "Waiting: the namespace is full, and has no space for another lease."
+        : (WAIT_REASONS[task.waits_for] ?? "Waiting for a worker."),
     RUNNING: () => `Attempt ${attempts(task)} is running${task.worker ? ` on ${task.worker}` : ""}.`,
     RETRYABLE: () => [
       "The last attempt failed or its lease expired.",
@@ -74,7 +75,8 @@ function explainState(task) {
 const PRESENTED_FIELDS =
   `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state
   attempts abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children
-  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms started_ms last_worker`.split(/\s+/);
+  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms started_ms last_worker
+  namespace_full`.split(/\s+/);
 
 /** @type {Schema} */
 let taskSchema;

@@ -83,7 +83,7 @@ fn a_task_that_cannot_get_a_lease_says_why() {
         .unwrap();
     world.client("ns").fill(plain());
     world.client("ns").claim(1_000);
-    assert_eq!(world.message("waits").waits_for(), v1::Wait::Capacity);
+    assert!(world.message("waits").namespace_full);
 }
 
 #[test]

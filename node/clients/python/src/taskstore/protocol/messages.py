@@ -206,6 +206,9 @@ class TaskFields:
     """Time at which the latest attempt started, if known."""
     last_worker: str = ""
     """Name of the worker of the latest attempt, once that has ended."""
+    namespace_full: bool = False
+    """Whether the task waits because its namespace has no space for another lease, until a running task
+    ends."""
     traceparent: str = ""
     tracestate: str = ""
 
@@ -249,6 +252,7 @@ class TaskFields:
             needs_success=get("needs_success", False),
             started=moment(get("started_ms", 0)),
             last_worker=get("last_worker", ""),
+            namespace_full=get("namespace_full", False),
             traceparent=get("traceparent", ""),
             tracestate=get("tracestate", ""),
         )
