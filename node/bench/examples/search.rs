@@ -1,18 +1,20 @@
 //! Measures failure groups and a payload search in a queue with 1,000,000 dead letters. Its argument is the path of a
 //! `taskstore` binary.
 
-use std::process::Stdio;
+mod dev_store;
+
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use serde_json::{Value, json};
+
+use self::dev_store::DevStore;
 
 const TASKS: usize = 1_000_000;
 const BATCH: usize = 1_000;
 const ROUNDS: usize = 5;
-const ADDRESS: &str = "127.74.0.1";
 
-/// As `requests`, Go's `text/template` and axios report them, in 180 to 950 bytes.
+/// As `requests`, Go's `text/template` and axios report them, in 170 to 950 bytes.
 fn error(number: usize) -> String {
     let id = uuid::Uuid::from_u128(
         (number as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835),
@@ -35,13 +37,6 @@ fn error(number: usize) -> String {
     }
 }
 
-async fn send(request: reqwest::RequestBuilder) -> Result<Value> {
-    let response = request.send().await?;
-    let (status, body) = (response.status(), response.text().await?);
-    ensure!(status.is_success(), "{body}");
-    Ok(serde_json::from_str(&body)?)
-}
-
 fn cpu_time(pid: u32) -> Result<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let ticks = stat.split(' ').skip(13).take(2).map(str::parse::<u64>);
@@ -50,27 +45,8 @@ fn cpu_time(pid: u32) -> Result<Duration> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let binary = std::env::args()
-        .nth(1)
-        .context("pass the path of a taskstore binary")?;
-    let data = tempfile::tempdir()?;
-    let store = tokio::process::Command::new(binary)
-        .args(["dev", "--listen-ip", ADDRESS, "--data-dir"])
-        .arg(data.path())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()?;
-    let pid = store.id().context("the store has exited")?;
-    let http = reqwest::Client::builder().no_proxy().build()?;
-    let url = |path: &str| format!("http://{ADDRESS}:7400/v1/namespaces/bench/{path}");
-    let post = |path: &str, body: Value| send(http.post(url(path)).body(body.to_string()));
-    let started = Instant::now();
-    while let Err(error) = send(http.get(url("queues"))).await {
-        ensure!(started.elapsed() < Duration::from_secs(30), error);
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-
+    let store = DevStore::start().await?;
+    let (pid, post) = (store.pid, |path, body| store.post(path, body));
     for first in (0..TASKS).step_by(BATCH) {
         let task = |number| json!({"json": {"to": format!("user-{number}@example.com"), "body": "x".repeat(200)}});
         post(

@@ -26,9 +26,9 @@ pub struct Filter {
     /// Only tasks in this group.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
-    /// Only tasks that finished since then: an age such as 24h, a local time such as 14:00, or a timestamp such as 2026-01-31T08:00Z. For an
-    /// unfinished task, its last failure counts, or else its creation. `cancel` and `delete` spare unfinished tasks
-    /// unless you pass --include-unfinished.
+    /// Only tasks that finished since then: an age such as 24h, a local time such as 14:00, or a timestamp such as
+    /// 2026-01-31T08:00Z. For an unfinished task, its last failure counts, or else its creation. `cancel` and `delete`
+    /// spare unfinished tasks unless you pass --include-unfinished.
     #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     since: Option<u64>,
     /// The opposite of --since.
