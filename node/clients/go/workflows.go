@@ -47,7 +47,7 @@ func Parallel(parts ...Steps) (all Steps) {
 	return all
 }
 
-// Chain runs steps one after the other.
+// Chain runs steps in sequence.
 func Chain(first Steps, later ...Steps) Steps {
 	for _, next := range later {
 		first = first.then(next)

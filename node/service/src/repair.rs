@@ -1,10 +1,10 @@
-//! Repairs damaged payloads, and gives up those that no member has.
+//! Repairs damaged payloads, and dead-letters the tasks whose payloads no member has.
 //!
 //! ```text
 //! damaged ─▶ a peer's copy ─▶ the older checkpoint ─▶ the log ─▶ on the leader, if no member has it: dead-letter
 //! ```
 //!
-//! A member that does not respond may have a copy, so nothing is given up until it responds or is removed.
+//! A member that does not respond may have a copy, so no task is dead-lettered until it responds or is removed.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,4 +1,4 @@
-//! Gives up a task whose payload is damaged on every member. The task stays as a record of the loss.
+//! Dead-letters a task whose payload is damaged on every member. The task stays as a record of the loss.
 
 use crate::data::State;
 use crate::model::{Phase, Seq, failure};

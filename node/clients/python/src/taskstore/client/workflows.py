@@ -58,7 +58,7 @@ def step(
 
 
 def chain(*steps: Steps | Iterable[Steps]) -> Steps:
-    """Run steps one after the other. The first may be a list of steps or chains, which run in parallel."""
+    """Run steps in sequence. The first may be a list of steps or chains, which run in parallel."""
     joined = Steps(())
     for number, one in enumerate(steps):
         later = one if isinstance(one, Steps) else _parallel(list(one))
