@@ -73,8 +73,11 @@ impl Model {
         task.token == 0 && task.start_by != 0 && task.start_by < self.wall
     }
 
+    /// The order matters, because a step that expires stops the next one.
     pub(super) fn expire(&mut self) {
-        for at in 0..self.tasks.len() {
+        let mut earliest_first = Vec::from_iter(0..self.tasks.len());
+        earliest_first.sort_by_key(|at| self.tasks[*at].start_by);
+        for at in earliest_first {
             if self.tasks[at].is_unfinished() && self.is_expired(&self.tasks[at]) {
                 let mut task = self.tasks[at].clone();
                 let error = failure::message(failure::EXPIRED);
