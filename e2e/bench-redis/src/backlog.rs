@@ -8,10 +8,11 @@ use load::backlog::{self, BACKLOG_TASKS, BATCH, CLIENTS, Comparison, PAYLOAD_BYT
 use load::clients::{Client, Step};
 use redis::aio::MultiplexedConnection;
 use redis::{Direction, pipe};
+use serde::de::DeserializeOwned;
 use tokio::process::Command;
 
 use super::baseline::{RUNNING, WAITING};
-use super::servers::Servers;
+use super::servers::{Servers, Transport};
 use super::{Options, output};
 
 pub async fn compare(binaries: &[PathBuf], options: &Options) -> Result<()> {
@@ -21,7 +22,7 @@ pub async fn compare(binaries: &[PathBuf], options: &Options) -> Result<()> {
         for binary in binaries {
             print(
                 &binary.display().to_string(),
-                taskstore(binary, options).await?,
+                one_member(binary, "backlog", options).await?,
             );
         }
     }
@@ -44,13 +45,19 @@ fn print(name: &str, result: Comparison) {
     }
 }
 
-async fn taskstore(binary: &Path, options: &Options) -> Result<Comparison> {
+/// Runs a scenario of `taskstore bench`, and returns its report.
+pub async fn one_member<T: DeserializeOwned>(
+    binary: &Path,
+    scenario: &str,
+    options: &Options,
+) -> Result<T> {
     let mut bench = Command::new(binary);
     bench
         .args([
             "bench",
             "--json",
-            "--scenarios=backlog",
+            "--scenarios",
+            scenario,
             "--members=1",
             "--dir",
         ])
@@ -62,18 +69,12 @@ async fn taskstore(binary: &Path, options: &Options) -> Result<Comparison> {
 }
 
 async fn redis(options: &Options) -> Result<Comparison> {
-    let servers = Servers::start(&options.dir, 0).await?;
-    // Redis compresses what it rewrites, so repeated bytes would make its backlog almost free.
-    let payload = Vec::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(PAYLOAD_BYTES));
-    let batch = vec![payload; BATCH];
+    let servers = Servers::start(&options.dir, 0, Transport::Plain).await?;
+    let batch = vec![random_payload(); BATCH];
     let workers = async || {
         let mut workers = Vec::new();
         for number in 0..CLIENTS {
-            workers.push(Worker {
-                connection: servers.connect().await?,
-                running: format!("{RUNNING}-{number}"),
-                batch: batch.clone(),
-            });
+            workers.push(Worker::new(&servers, number, batch.clone()).await?);
         }
         Ok(workers)
     };
@@ -96,20 +97,38 @@ async fn redis(options: &Options) -> Result<Comparison> {
     .await
 }
 
-struct Worker {
+/// Redis compresses what it rewrites, so repeated bytes would make its backlog almost free.
+pub fn random_payload() -> Vec<u8> {
+    Vec::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(PAYLOAD_BYTES))
+}
+
+pub struct Worker {
     connection: MultiplexedConnection,
     /// A list of its own, so that completing a batch does not write the payloads again.
     running: String,
+    /// The tasks to create before each claim, if any.
     batch: Vec<Vec<u8>>,
+}
+
+impl Worker {
+    pub async fn new(servers: &Servers, number: usize, batch: Vec<Vec<u8>>) -> Result<Worker> {
+        Ok(Worker {
+            connection: servers.connect().await?,
+            running: format!("{RUNNING}-{number}"),
+            batch,
+        })
+    }
 }
 
 impl Client for Worker {
     async fn step(&mut self) -> Result<Step> {
         let (connection, begin) = (&mut self.connection, Instant::now());
-        pipe()
-            .lpush(WAITING, &self.batch)
-            .exec_async(connection)
-            .await?;
+        if !self.batch.is_empty() {
+            pipe()
+                .lpush(WAITING, &self.batch)
+                .exec_async(connection)
+                .await?;
+        }
         let took = begin.elapsed();
         let mut claim = pipe();
         for _ in 0..BATCH {

@@ -7,14 +7,14 @@ use load::clients::{Client, Step, run_for};
 use redis::aio::MultiplexedConnection;
 use redis::{Direction, Pipeline, pipe};
 
-use super::servers::Servers;
+use super::servers::{Servers, Transport};
 use super::{Options, Run};
 
 pub const WAITING: &str = "waiting";
 pub const RUNNING: &str = "running";
 
-pub async fn run(options: &Options, clients: usize) -> Result<Run> {
-    let servers = Servers::start(&options.dir, 2).await?;
+pub async fn run(options: &Options, clients: usize, transport: Transport) -> Result<Run> {
+    let servers = Servers::start(&options.dir, 2, transport).await?;
     let mut workers = Vec::new();
     for number in 0..clients {
         let mut payload = format!("{number:>8}").into_bytes();

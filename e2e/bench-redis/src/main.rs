@@ -3,6 +3,7 @@
 //! Both replicate each write to a quorum before they respond. Each client creates, claims and completes one task at a
 //! time on its own connection. Only the ratio is meaningful, because both results depend on the machine.
 
+mod arrivals;
 mod backlog;
 mod baseline;
 mod rbac;
@@ -16,6 +17,8 @@ use clap::Parser;
 use load::build;
 use serde::Deserialize;
 use tokio::process::Command;
+
+use self::servers::Transport;
 
 /// Compare TaskStore's throughput with that of Redis with two replicas.
 #[derive(Parser, Debug)]
@@ -48,6 +51,9 @@ struct Options {
     /// Compare one member with one Redis server instead, with and without a 2 GiB backlog in another queue.
     #[arg(long, conflicts_with_all = ["rbac", "batch", "clients", "payload_bytes", "pipeline"])]
     backlog: bool,
+    /// Compare their create latency instead, while a backlog grows, drains, is backed up and goes to a new follower.
+    #[arg(long, conflicts_with_all = ["rbac", "batch", "clients", "payload_bytes", "pipeline", "backlog"])]
+    arrivals: bool,
     /// Pipeline each complete with the next claim in both systems, as workers do.
     #[arg(long, alias = "together")]
     pipeline: bool,
@@ -82,6 +88,9 @@ async fn main() -> Result<()> {
     if options.backlog {
         return backlog::compare(&binaries, options).await;
     }
+    if options.arrivals {
+        return arrivals::compare(&binaries, options).await;
+    }
     if options.rbac {
         return rbac::compare(&binaries[0], options).await;
     }
@@ -90,11 +99,12 @@ async fn main() -> Result<()> {
         "clients", "", "cycles/s", "ratio", "CPU ms/1,000"
     );
     for clients in &options.clients {
-        let mut redis = Vec::new();
+        let (mut redis, mut redis_tls) = (Vec::new(), Vec::new());
         let mut own = vec![Vec::new(); binaries.len()];
         for _ in 0..options.rounds {
             if has_redis {
-                redis.push(baseline::run(options, *clients).await?);
+                redis.push(baseline::run(options, *clients, Transport::Plain).await?);
+                redis_tls.push(baseline::run(options, *clients, Transport::Tls).await?);
             }
             for (binary, runs) in binaries.iter().zip(&mut own) {
                 runs.push(taskstore(binary, options, *clients, &[]).await?);
@@ -103,6 +113,12 @@ async fn main() -> Result<()> {
         let reference = median(if has_redis { &redis } else { &own[0] });
         if has_redis {
             print_row(*clients, "Redis, 2 replicas", reference, reference);
+            print_row(
+                *clients,
+                "Redis, 2 replicas, TLS",
+                median(&redis_tls),
+                reference,
+            );
         }
         for (binary, runs) in binaries.iter().zip(&own) {
             let name = match binaries.len() {

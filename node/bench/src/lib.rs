@@ -109,6 +109,8 @@ pub enum Scenario {
     Standby,
     /// The write pause while a namespace with a large backlog moves to a new store, and in a namespace that stays.
     Split,
+    /// Latency of 1,000 creates of 16 KiB a second, while a backlog grows, drains, is backed up and goes to a new member.
+    Arrivals,
 }
 
 impl Scenario {
@@ -126,6 +128,7 @@ impl Scenario {
                 | Scenario::Backup
                 | Scenario::Standby
                 | Scenario::Split
+                | Scenario::Arrivals
         )
     }
 }

@@ -14,6 +14,7 @@ use crate::report::{Report, print_header};
 use crate::workload::{Kind, Workload};
 use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk, store, usage};
 
+mod arrivals;
 mod backlog;
 mod backup;
 mod standby;
@@ -115,6 +116,7 @@ impl Runner {
             Scenario::Backup => self.backup().await,
             Scenario::Standby => self.standby().await,
             Scenario::Split => self.split().await,
+            Scenario::Arrivals => self.arrivals().await,
         }
     }
 

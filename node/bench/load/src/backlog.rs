@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 
-use crate::clients::{Client, Step, run_around, run_for, written_bytes};
+use crate::clients::{Client, paced, run_around, run_for, written_bytes};
 
 pub const CLIENTS: usize = 4;
 pub const BATCH: usize = 20;
@@ -54,16 +54,7 @@ async fn sample<C: Client>(
     servers: &[u32],
 ) -> Result<Sample> {
     let interval = Duration::from_secs(BATCH as u64) / TASKS_PER_SECOND;
-    let paced = clients()
-        .await?
-        .into_iter()
-        .zip(0..)
-        .map(|(client, number)| Paced {
-            client,
-            due: Instant::now() + interval * number,
-            interval: interval * CLIENTS as u32,
-        });
-    let paced = run_for(paced.collect(), time, servers).await?;
+    let paced = run_for(paced(clients().await?, interval), time, servers).await?;
     let writes = async {
         let before = written_bytes(servers)?;
         sleep(time).await;
@@ -85,24 +76,4 @@ async fn sample<C: Client>(
         create_p50_ms: ms(50.0),
         create_p99_ms: ms(99.0),
     })
-}
-
-/// Steps at a fixed rate, and counts latency from when a step was due, so that a stall counts for all that it delays.
-struct Paced<C> {
-    client: C,
-    due: Instant,
-    interval: Duration,
-}
-
-impl<C: Client> Client for Paced<C> {
-    async fn step(&mut self) -> Result<Step> {
-        sleep_until(self.due).await;
-        let late = self.due.elapsed();
-        self.due += self.interval;
-        let Step { tasks, took } = self.client.step().await?;
-        Ok(Step {
-            tasks,
-            took: late + took,
-        })
-    }
 }

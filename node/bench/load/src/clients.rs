@@ -23,6 +23,37 @@ pub struct Step {
     pub took: Duration,
 }
 
+/// Lets the clients take turns, one in each `interval`. Latency counts from when a step was due, so that a stall counts
+/// for all that it delays.
+pub fn paced(clients: Vec<impl Client>, interval: Duration) -> Vec<impl Client> {
+    let (start, count) = (Instant::now(), clients.len() as u32);
+    let paced = clients.into_iter().zip(0..).map(|(client, number)| Paced {
+        client,
+        due: start + interval * number,
+        interval: interval * count,
+    });
+    paced.collect()
+}
+
+struct Paced<C> {
+    client: C,
+    due: Instant,
+    interval: Duration,
+}
+
+impl<C: Client> Client for Paced<C> {
+    async fn step(&mut self) -> Result<Step> {
+        tokio::time::sleep_until(self.due.into()).await;
+        let late = self.due.elapsed();
+        self.due += self.interval;
+        let Step { tasks, took } = self.client.step().await?;
+        Ok(Step {
+            tasks,
+            took: late + took,
+        })
+    }
+}
+
 /// The measurements of all clients.
 pub struct Measured {
     pub tasks: u64,

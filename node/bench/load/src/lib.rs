@@ -2,11 +2,13 @@
 //!
 //! - `clients`: runs closed-loop clients and measures throughput and latency.
 //! - `backlog`: compares a queue's speed with and without a backlog in another.
+//! - `arrivals`: measures create latency at a fixed rate.
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
 //! - `echo`: a job for that work, and the checks that the store has lost nothing.
 //! - `build`: builds the binary to run.
 
+pub mod arrivals;
 pub mod backlog;
 pub mod build;
 pub mod clients;
