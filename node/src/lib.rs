@@ -11,8 +11,8 @@
 //! ```
 //!
 //! The log is the source of truth, and the in-memory state serves requests. At startup, a member loads the newest
-//! snapshot and replays the log after it. Payloads stay in the snapshot file; newer ones are in memory, or spill to
-//! sled. A snapshot never contains an entry that the local log could still lose.
+//! snapshot and replays the log after it. Payloads stay in their files; newer ones are in memory, or spill to
+//! disk. A snapshot never contains an entry that the local log could still lose.
 //!
 //! Each layer is a crate, so imports run one way: this crate ▶ `app` ▶ `server` ▶ `member` ▶ `service`, `backup` ▶
 //! `raft` ▶ `storage` ▶ `state`.

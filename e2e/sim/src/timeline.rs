@@ -39,6 +39,7 @@ pub enum Milestone {
     TornFrame,
     SnapshotReceived,
     PayloadFileLinked,
+    SpilledFileAdopted,
     OlderCheckpointReleased,
     NoSpace,
     LogFull,

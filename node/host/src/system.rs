@@ -50,7 +50,7 @@ pub mod net {
 pub mod thread {
     use std::io;
     use std::sync::{Mutex, MutexGuard};
-    pub use std::thread::JoinHandle;
+    pub use std::thread::{JoinHandle, sleep};
     use std::time::Duration;
 
     pub use futures::executor::block_on;

@@ -5,11 +5,12 @@ use std::error::Error;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
 
+use super::pacing::pace;
 use super::step::{FileOp, Step, run_step};
 
 #[derive(Debug)]
@@ -56,18 +57,36 @@ impl WritableFile {
         &self.file
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub fn write_at(&self, step: Step, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
         let write = FileOp::Write(&self.path, offset_bytes, bytes.len());
         run_step(step, write, || self.file.write_all_at(bytes, offset_bytes))
     }
 
-    /// Returns a sequential writer that starts write-back before the final sync.
+    /// Writes the next part of a large file, and starts write-back long before the final sync.
+    pub fn append(&self, step: Step, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
+        self.write_at(step, bytes, offset_bytes)?;
+        let end = offset_bytes + bytes.len() as u64;
+        let [from, to] = [offset_bytes, end].map(|at| at - at % WRITE_BACK_BYTES);
+        if let Some(length) = NonZeroU64::new(to - from) {
+            // The kernel cannot drop dirty pages, so this advice makes it start writing them.
+            fadvise(&self.file, from, Some(length), Advice::DontNeed)?;
+        }
+        if end / IN_FLIGHT_BYTES > offset_bytes / IN_FLIGHT_BYTES {
+            self.file.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Returns a writer that appends at the pace of background work.
     pub fn writer(&self, step: Step) -> impl Write {
         StepWriter {
             step,
             to: self,
             written_bytes: 0,
-            written_back_bytes: 0,
         }
     }
 
@@ -92,7 +111,7 @@ impl WritableFile {
 
 /// Start write-back after this many new bytes. Syncing a gigabyte at once would stall all other syncs on the disk for a
 /// second.
-const WRITE_OUT_BYTES: u64 = 1 << 20;
+const WRITE_BACK_BYTES: u64 = 1 << 20;
 /// Wait for write-back after this many, because a sync of the log queues behind it: 32 ms at 125 MiB/s.
 const IN_FLIGHT_BYTES: u64 = 4 << 20;
 
@@ -100,26 +119,14 @@ struct StepWriter<'a> {
     step: Step,
     to: &'a WritableFile,
     written_bytes: u64,
-    /// Write-back has been started for everything before this offset.
-    written_back_bytes: u64,
 }
 
 impl Write for StepWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let write = FileOp::Write(&self.to.path, self.written_bytes, bytes.len());
-        let written = run_step(self.step, write, || (&self.to.file).write(bytes))?;
-        self.written_bytes += written as u64;
-        let (file, waiting) = (&self.to.file, self.written_bytes - self.written_back_bytes);
-        if waiting >= WRITE_OUT_BYTES {
-            // The kernel cannot drop dirty pages, so this advice makes it start writing them.
-            let length = NonZeroU64::new(waiting);
-            fadvise(file, self.written_back_bytes, length, Advice::DontNeed)?;
-            if self.written_bytes / IN_FLIGHT_BYTES > self.written_back_bytes / IN_FLIGHT_BYTES {
-                file.sync_data()?;
-            }
-            self.written_back_bytes = self.written_bytes;
-        }
-        Ok(written)
+        self.to.append(self.step, bytes, self.written_bytes)?;
+        self.written_bytes += bytes.len() as u64;
+        pace(bytes.len());
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -177,6 +184,39 @@ pub fn create_directory(step: Step, directory: &Path) -> io::Result<()> {
 pub fn remove_if_exists(step: Step, path: &Path) -> io::Result<()> {
     let removed = run_step(step, FileOp::Remove(path), || fs::remove_file(path));
     if_exists(removed).map(drop)
+}
+
+/// Opens a file so that `remove_gradually` leaves its content alone.
+pub fn open_shared(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
+    // Where locks are not supported, the exclusive one fails too.
+    let _ = file.try_lock_shared();
+    Ok(file)
+}
+
+/// Freeing 64 MiB at once blocks the log's sync for 30 ms, on a volume that discards freed blocks.
+const FREE_BYTES: u64 = limits::scaled(4 << 20) as u64;
+/// Freeing takes about as long as writing a sixteenth.
+const FREE_COST_BYTES: usize = FREE_BYTES as usize / 16;
+
+/// Removes a file, and frees its space in paced steps unless it has another name or a reader.
+pub fn remove_gradually(step: Step, path: &Path) -> io::Result<()> {
+    let file = options().open(path);
+    remove_if_exists(step, path)?;
+    let (Ok(file), Some(directory)) = (file, path.parent()) else {
+        return Ok(());
+    };
+    let found = file.metadata()?;
+    if found.len() <= FREE_BYTES || found.nlink() > 0 || file.try_lock().is_err() {
+        return Ok(());
+    }
+    // Otherwise a power loss could bring back the name of a truncated file.
+    sync_directory(step, directory)?;
+    for steps_left in (0..found.len().div_ceil(FREE_BYTES)).rev() {
+        file.set_len(steps_left * FREE_BYTES)?;
+        pace(FREE_COST_BYTES);
+    }
+    Ok(())
 }
 
 /// Removes a directory with its content, if it exists.
@@ -272,6 +312,28 @@ mod tests {
         fs::write(deep.join("kept"), b"x").unwrap();
         create_directory(Step::VolumeDirectory, &deep).unwrap();
         assert!(deep.join("kept").exists());
+    }
+
+    #[test]
+    fn gradual_removal_frees_only_what_nothing_else_uses() {
+        let root = tempfile::tempdir().unwrap();
+        let (path, bytes) = (root.path().join("file"), 2 * FREE_BYTES + 1);
+        let left_with = |keep: fn(&Path) -> Option<File>| {
+            let file = File::create(&path).unwrap();
+            file.set_len(bytes).unwrap();
+            let _reader = keep(&path);
+            remove_gradually(Step::PayloadsRemove, &path).unwrap();
+            assert!(!path.exists());
+            file.metadata().unwrap().len()
+        };
+        assert_eq!(left_with(|_| None), 0);
+        assert_eq!(left_with(|path| open_shared(path).ok()), bytes);
+        let link = |path: &Path| {
+            fs::hard_link(path, path.with_extension("link"))
+                .err()
+                .and(None)
+        };
+        assert_eq!(left_with(link), bytes);
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub mod log;
 pub mod log_store;
 pub mod machine;
 pub mod open;
+pub mod pacing;
 pub mod replica;
 pub mod rewrite;
 pub mod shared_state;

@@ -108,7 +108,7 @@ impl Machine {
                     responder.send(Outcomes(outcomes));
                 }
             }
-            self.store.spill().await?;
+            self.store.spill_in_background().await?;
         }
         Ok(())
     }

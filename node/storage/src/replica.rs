@@ -149,6 +149,7 @@ impl Replica {
     fn take_snapshot(&mut self) -> io::Result<()> {
         let frozen = Frozen::of(&self.data.state, self.last, &self.data.membership);
         let cleanup = cleanup(&self.data.state);
+        self.data.payloads.cold.close_spilled_files();
         let written = self
             .snapshots
             .write_for(&frozen, &mut self.data.payloads, Some(cleanup))?;

@@ -17,6 +17,7 @@ mod install;
 mod payloads;
 mod repair;
 mod snapshots;
+mod spilling;
 #[cfg(any(test, feature = "testing"))]
 mod testing;
 #[cfg(test)]
@@ -39,8 +40,9 @@ use state::model::{AccessRow, Level, Limits, Name, TakeoverSummary};
 use state::{State, commands};
 
 pub struct SharedState {
-    // The thread must end before the data that it writes is dropped.
+    // The threads must end before the data that they write is dropped.
     snapshot_thread: Worker,
+    spill_thread: Worker,
     /// Held while a snapshot is being taken or installed.
     snapshot_lock: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
@@ -57,6 +59,8 @@ struct Shared {
     /// Also aborts it, while an install waits for `snapshot_lock`.
     is_superseded: AtomicBool,
     superseded: Notify,
+    /// Whether the spill thread has a job that it has not started.
+    is_spill_queued: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
     takeover: watch::Sender<TakeoverSummary>,
@@ -92,11 +96,16 @@ impl SharedState {
         limits: Limits,
         fatal: FatalHook,
     ) -> io::Result<Arc<SharedState>> {
-        let ended = fatal.clone();
         // sled panics when it finds its own file damaged.
-        let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
+        let start = |name, begin: fn()| {
+            let fatal = fatal.clone();
+            Worker::start(name, begin, move || {
+                fatal(name, &io::Error::other("it panicked"))
+            })
+        };
         Ok(Arc::new(SharedState {
-            snapshot_thread: Worker::start("snapshot-writer", lower_priority, panicked)?,
+            snapshot_thread: start("snapshot-writer", lower_priority)?,
+            spill_thread: start("spill-writer", || ())?,
             snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(data.progress()),
@@ -110,6 +119,7 @@ impl SharedState {
                 is_closing: AtomicBool::default(),
                 is_superseded: AtomicBool::default(),
                 superseded: Notify::new(),
+                is_spill_queued: AtomicBool::default(),
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),
                 store_dir: OnceLock::new(),

@@ -41,6 +41,7 @@ pub use format::{Header, Kind, Position};
 pub(crate) use handle::Content;
 use handle::ReceivedFiles;
 pub use handle::{SnapshotHandle, Verification};
+pub use payload_files::NewFile;
 use read::PayloadOffsets;
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
@@ -48,8 +49,8 @@ pub use stream::verify_stream;
 pub use write::{Frozen, PayloadSource};
 
 use super::files::{
-    WritableFile, corrupt, create_directory, if_exists, is_damage, paths_in, remove_if_exists,
-    rename, replace, sync_directory, write_synced,
+    WritableFile, corrupt, create_directory, if_exists, is_damage, paths_in, remove_gradually,
+    remove_if_exists, rename, replace, sync_directory, write_synced,
 };
 use super::identity::Lineage;
 use super::step::Step;
@@ -308,7 +309,7 @@ impl Snapshots {
         let remove_others = || {
             for file in list(&self.dir)? {
                 if !paths.iter().any(|kept| **kept == *file.path) {
-                    remove_if_exists(Step::OldSnapshotRemove, &file.path)?;
+                    remove_gradually(Step::OldSnapshotRemove, &file.path)?;
                 }
             }
             self.remove_unnamed_files()

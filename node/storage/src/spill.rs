@@ -1,25 +1,25 @@
 //! Payloads that do not fit in memory and are not yet in a snapshot. This is the only module that uses sled.
 //!
 //! A spill is scratch data: its directory is removed with its last user, and a restart reads the same payloads from the
-//! log. So nothing is synced, and files from an earlier process are never opened.
+//! log. Its files are payload files, so the next checkpoint links to them instead of writing the payloads again.
 //!
-//! Payloads are appended to one file, and sled holds their positions. With large values, sled 0.34.7 exceeds its cache
-//! size many times over. Two more of its traits shape `put`:
+//! sled holds only the position of each payload. With large values, sled 0.34.7 exceeds its cache size many times over.
+//! Two more of its traits shape `put`:
 //!
 //! - After a failed write, every call fails except reads of flushed data. So each `put` ends with a flush.
 //! - sled frees a little replaced memory on every 128th call, which is too slow under load. So each `put` frees what it
 //!   replaced.
 
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
 use super::files::{corrupt, free_bytes, remove_tree_if_exists};
+use super::snapshot::NewFile;
 use super::step::Step;
 use limits::BufferPlan;
 
@@ -66,11 +66,18 @@ impl Scratch {
     }
 }
 
+/// Any thread may read it, but calls of `put` and `close_file` must not overlap.
 pub struct Spill {
-    payloads: File,
-    end: AtomicU64,
+    dir: PathBuf,
+    files: Mutex<Files>,
     /// The offset and length of each payload, by task number.
     positions: sled::Db,
+}
+
+#[derive(Default)]
+struct Files {
+    closed: Vec<NewFile>,
+    open: Option<NewFile>,
 }
 
 impl Spill {
@@ -81,20 +88,28 @@ impl Spill {
             .temporary(true)
             .cache_capacity(buffers.spill_cache_bytes as u64)
             .flush_every_ms(None);
-        let positions = config.open()?;
         Ok(Spill {
-            payloads: File::create_new(dir.join("payloads"))?,
-            end: AtomicU64::default(),
-            positions,
+            dir: dir.to_owned(),
+            files: Mutex::default(),
+            positions: config.open()?,
         })
     }
 
-    /// Stores payloads by task number. After an error, earlier payloads remain readable.
+    fn files(&self) -> MutexGuard<'_, Files> {
+        self.files.lock().expect("no user of the list panics")
+    }
+
+    /// Stores payloads by task number, which must keep increasing. After an error, earlier payloads remain readable.
     pub fn put(&self, payloads: &[(u64, Bytes)]) -> io::Result<()> {
+        let Some((last_seq, _)) = payloads.last() else {
+            return Ok(());
+        };
+        let mut file = self.open_file()?;
+        let mut offset = file.bytes;
         let parts: Vec<&[u8]> = payloads.iter().map(|(_, payload)| &payload[..]).collect();
-        let joined = parts.concat();
-        let mut offset = self.end.fetch_add(joined.len() as u64, Ordering::Relaxed);
-        self.payloads.write_all_at(&joined, offset)?;
+        file.append(&parts.concat(), *last_seq)?;
+        let is_full = file.is_full();
+        self.files().open = Some(file);
         for (seq, payload) in payloads {
             let length = payload.len() as u64;
             let position = [offset, length].map(u64::to_be_bytes);
@@ -104,20 +119,63 @@ impl Spill {
         }
         collect();
         self.positions.flush()?;
+        if is_full {
+            self.close_file();
+        }
         Ok(())
     }
 
-    pub fn payload(&self, seq: u64) -> io::Result<Option<Bytes>> {
+    fn open_file(&self) -> io::Result<NewFile> {
+        let files = self.files();
+        let (open, number) = (files.open.clone(), files.closed.len());
+        drop(files);
+        open.map_or_else(
+            || NewFile::create(&self.dir.join(format!("payloads-{number}"))),
+            Ok,
+        )
+    }
+
+    /// Later payloads go to a new file, so that a checkpoint can use the current one.
+    pub fn close_file(&self) {
+        let files = &mut *self.files();
+        files.closed.extend(files.open.take());
+    }
+
+    /// Frees the files gradually, which dropping does at once.
+    pub fn remove(self) -> io::Result<()> {
+        let closed = std::mem::take(&mut self.files().closed);
+        closed.into_iter().try_for_each(NewFile::remove)
+    }
+
+    pub fn closed_files(&self) -> Vec<NewFile> {
+        self.files().closed.clone()
+    }
+
+    /// Returns the offset of a payload in its file, and its length.
+    pub fn position(&self, seq: u64) -> io::Result<Option<(u64, usize)>> {
         let Some(position) = self.positions.get(seq.to_be_bytes())? else {
             return Ok(None);
         };
         let ([offset, length], []) = position.as_chunks() else {
             return Err(corrupt(format!("the position of payload {seq} is damaged")));
         };
-        let mut payload = vec![0; u64::from_be_bytes(*length) as usize];
-        self.payloads
-            .read_exact_at(&mut payload, u64::from_be_bytes(*offset))?;
+        let [offset, length] = [*offset, *length].map(u64::from_be_bytes);
+        Ok(Some((offset, length as usize)))
+    }
+
+    pub fn payload(&self, seq: u64) -> io::Result<Option<Bytes>> {
+        let Some(((offset, length), file)) = self.position(seq)?.zip(self.file_of(seq)) else {
+            return Ok(None);
+        };
+        let mut payload = vec![0; length];
+        file.file.file().read_exact_at(&mut payload, offset)?;
         Ok(Some(payload.into()))
+    }
+
+    fn file_of(&self, seq: u64) -> Option<NewFile> {
+        let files = self.files();
+        let slot = files.closed.partition_point(|file| file.last_seq < seq);
+        files.closed.get(slot).or(files.open.as_ref()).cloned()
     }
 }
 
@@ -148,6 +206,7 @@ mod tests {
             .zip(sizes.map(|size| Bytes::from(vec![size as u8 ^ 7; size])))
             .collect();
         for batch in payloads.chunks(3) {
+            spill.close_file();
             spill.put(batch).expect("put");
         }
         let reader = spill.clone();

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::files::{corrupt, is_damage};
-use super::snapshot::{Content, PayloadSource, SnapshotHandle};
+use super::pacing::pace;
+use super::snapshot::{Content, NewFile, PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{BufferPlan, PAYLOADS_SPILL_BYTES};
 use state::data::PayloadEffect;
@@ -84,15 +85,14 @@ impl Tiers {
     /// Returns the oldest payloads to spill, if memory holds too many. Those that are also in the snapshot are just
     /// dropped.
     pub fn excess(&mut self, buffers: &BufferPlan) -> Option<Vec<(u64, Bytes)>> {
-        let bytes_max = buffers.fresh_payload_bytes + PAYLOADS_SPILL_BYTES;
-        while self.fresh_bytes >= bytes_max
+        while self.has_excess(buffers)
             && let Some((seq, _)) = self.fresh.first_key_value()
             && self.cold.snapshot_of(*seq).is_some()
         {
             let seq = *seq;
             self.forget(seq);
         }
-        if self.fresh_bytes < bytes_max {
+        if !self.has_excess(buffers) {
             return None;
         }
         let mut bytes = 0;
@@ -105,6 +105,15 @@ impl Tiers {
         Some(oldest.collect())
     }
 
+    pub fn has_excess(&self, buffers: &BufferPlan) -> bool {
+        self.fresh_bytes >= buffers.fresh_payload_bytes + PAYLOADS_SPILL_BYTES
+    }
+
+    /// Whether spilling has fallen so far behind that apply waits for it.
+    pub fn is_spilling_behind(&self, buffers: &BufferPlan) -> bool {
+        self.fresh_bytes >= buffers.fresh_payload_bytes * 3 / 2 + PAYLOADS_SPILL_BYTES
+    }
+
     /// Whether memory holds its limit of payloads, so that apply has to wait.
     pub fn are_full(&self, buffers: &BufferPlan) -> bool {
         self.fresh_bytes >= buffers.unspilled_payload_bytes
@@ -115,8 +124,8 @@ impl Tiers {
         payloads.iter().for_each(|(seq, _)| self.forget(*seq));
     }
 
-    /// Reads payloads from this snapshot from now on, unless it is older. Returns the obsolete tiers: dropping them
-    /// removes large files, which must not happen under a lock.
+    /// Reads payloads from this snapshot from now on, unless it is older. Returns the obsolete tiers: discarding
+    /// them removes large files, which must not happen under a lock.
     pub fn rebase(&mut self, snapshot: SnapshotHandle) -> Option<Cold> {
         let before = self.cold.snapshot.as_ref().map(SnapshotHandle::position);
         (before <= Some(snapshot.position())).then(|| {
@@ -144,6 +153,16 @@ impl PayloadSource for Tiers {
     fn base(&self) -> Option<SnapshotHandle> {
         self.cold.base()
     }
+
+    fn spilled_files(&self) -> Vec<NewFile> {
+        let oldest_first = self.cold.spills.iter().rev().flatten();
+        oldest_first.flat_map(|it| it.closed_files()).collect()
+    }
+
+    fn spilled_offset(&self, seq: u64) -> io::Result<Option<u64>> {
+        let position = self.cold.in_spills(|spill| spill.position(seq))?;
+        Ok(position.map(|(offset, _)| offset))
+    }
 }
 
 /// Fails if the payload is missing or does not match its hash.
@@ -158,7 +177,7 @@ impl Cold {
     /// Reads and checks a payload that is not in memory.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let Some(snapshot) = self.snapshot_of(wanted.seq) else {
-            return checked(wanted, self.spilled(wanted.seq)?);
+            return checked(wanted, self.in_spills(|spill| spill.payload(wanted.seq))?);
         };
         let found = snapshot.payload(wanted);
         snapshot.note_read(wanted.seq, found.and_then(|found| checked(wanted, found)))
@@ -204,7 +223,7 @@ impl Cold {
         drop(tables);
         checkpoint.drop_cached_payloads()?;
         due.iter()
-            .try_for_each(|payload| self.intact_payload(payload).map(drop))
+            .try_for_each(|payload| self.intact_payload(payload).map(|_| pace(payload.bytes)))
     }
 
     pub fn base(&self) -> Option<SnapshotHandle> {
@@ -216,13 +235,25 @@ impl Cold {
         snapshot.filter(|snapshot| seq <= snapshot.header.meta.last_seq)
     }
 
-    fn spilled(&self, seq: u64) -> io::Result<Option<Bytes>> {
-        for spill in self.spills.iter().flatten() {
-            if let Some(payload) = spill.payload(seq)? {
-                return Ok(Some(payload));
-            }
-        }
-        Ok(None)
+    fn in_spills<T>(
+        &self,
+        find: impl Fn(&Spill) -> io::Result<Option<T>>,
+    ) -> io::Result<Option<T>> {
+        let mut spills = self.spills.iter().flatten();
+        spills.find_map(|spill| find(spill).transpose()).transpose()
+    }
+
+    /// Lets the next checkpoint use everything that was spilled so far.
+    pub fn close_spilled_files(&self) {
+        self.spills.iter().flatten().for_each(|it| it.close_file());
+    }
+
+    /// Removes the spills that nothing else uses.
+    pub fn discard(self) -> io::Result<()> {
+        let spills = self.spills.into_iter().flatten();
+        spills
+            .filter_map(Arc::into_inner)
+            .try_for_each(Spill::remove)
     }
 
     pub fn newest_spill(&self) -> Option<Arc<Spill>> {

@@ -16,7 +16,6 @@ use tokio::sync::Notify;
 use crate::process::Process;
 use crate::runtime::spawn_thread;
 use crate::scheduler::Turn;
-use crate::sleep;
 use crate::world::lock;
 
 /// A joined thread that still waits after this many turns depends on a task, which cannot run during the join.
@@ -112,7 +111,7 @@ pub fn spawn<T: Send + 'static>(
 pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
-    let delay = || sleep(Duration::from_millis(fastrand::u64(..3)));
+    let delay = || crate::sleep(Duration::from_millis(fastrand::u64(..3)));
     tokio::spawn(async move {
         delay().await;
         let thread = JoinHandle::new(work);
@@ -135,12 +134,14 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
+pub use self::stall as sleep;
+
 /// Blocks this thread as a slow system call would, unless another one joins it. The main thread never stalls.
 pub fn stall(duration: Duration) {
     if OWN.with(|own| own.get().is_none()) {
         return;
     }
-    let (own, mut slept) = (Coroutine::own(), pin!(sleep(duration)));
+    let (own, mut slept) = (Coroutine::own(), pin!(crate::sleep(duration)));
     block_on(poll_fn(|context| {
         match own.is_joined.load(Ordering::Relaxed) {
             true => Poll::Ready(()),

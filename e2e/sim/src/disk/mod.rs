@@ -156,6 +156,9 @@ impl Volume {
             }
             _ => {}
         }
+        if step == Step::PayloadsSync && operation.path().extension().is_none() {
+            reach(Milestone::SpilledFileAdopted);
+        }
         if let Err(errno) = self.inject(step, operation) {
             self.state().has_failed = true;
             return Err(errno.into());

@@ -71,7 +71,11 @@ impl Container {
         };
         let bucket: Arc<dyn ObjectStore> = Arc::new(cluster.sites[pod.node.site].bucket.clone());
         let command = Command::new(&pod.key.name, pod.node.machine, ip, main);
-        let mut command = command.provide(pod.volume.mount()).provide(bucket);
+        let pacer = Arc::new(std::sync::Mutex::new(storage::pacing::Pacer::default()));
+        let mut command = command
+            .provide(pod.volume.mount())
+            .provide(bucket)
+            .provide(pacer);
         if let Some(limit) = &pod.memory_limit {
             command = command.provide(limit.clone());
         }

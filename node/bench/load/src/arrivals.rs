@@ -70,10 +70,14 @@ pub async fn measure(server: &mut impl Server, time: Duration, dir: &Path) -> Re
 
 async fn phase(
     name: &str,
-    producers: Vec<impl Client>,
+    mut producers: Vec<impl Client>,
     dir: &Path,
     event: impl Future<Output = Result<()>>,
 ) -> Result<Phase> {
+    // Some clients connect on their first call.
+    for producer in &mut producers {
+        producer.step().await?;
+    }
     let before = device_written_bytes(dir)?;
     let producers = paced(producers, Duration::from_secs(1) / CREATES_PER_SECOND);
     // A phase that ends at once still gets a sample.

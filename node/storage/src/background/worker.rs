@@ -40,20 +40,27 @@ impl Worker {
         })
     }
 
+    /// Queues a job that nobody waits for.
+    pub fn submit(&self, job: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let jobs = self.jobs.as_ref().ok_or_else(|| self.stopped())?;
+        jobs.send(Box::new(job)).map_err(|_| self.stopped())
+    }
+
     /// Runs a job after all earlier ones.
     pub async fn run<T: Send + 'static>(
         &self,
         job: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let (reply, done) = oneshot::channel();
-        let job: Job = Box::new(move || {
+        self.submit(move || {
             // The send fails if the caller stopped waiting.
             let _ = reply.send(job());
-        });
-        let ended = || io::Error::other(format!("the {} has stopped", self.name));
-        let jobs = self.jobs.as_ref().ok_or_else(ended)?;
-        jobs.send(job).map_err(|_| ended())?;
-        done.await.map_err(|_| ended())?
+        })?;
+        done.await.map_err(|_| self.stopped())?
+    }
+
+    fn stopped(&self) -> io::Error {
+        io::Error::other(format!("the {} has stopped", self.name))
     }
 }
 

@@ -18,13 +18,14 @@ use super::{Geometry, LogError, bail_damage};
 use crate::files::{
     WritableFile, create_directory, free_bytes, if_exists, paths_in, sync_directory,
 };
+use crate::pacing::pace;
 use crate::step::{FileOp, Step, run_step};
 
 /// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
 /// its whole folio: 1 MiB cost 25% more CPU time.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
 /// Limit on unsynced zeros while frames are being written. With 64 MiB, a frame waited up to 130 ms.
-const ZEROS_WAITING_BYTES: u64 = 4 << 20;
+const ZEROS_WAITING_BYTES: u64 = 1 << 20;
 /// Size of the mark file: two blocks with one sector each, written alternately.
 const MARK_BYTES: u64 = 8192;
 
@@ -240,6 +241,7 @@ impl<D: Disk> Segments<D> {
             if at > 0 && at.is_multiple_of(ZEROS_WAITING_BYTES) {
                 sync()?;
             }
+            pace(zeros.len());
             self.write_at(Step::NextSegmentZero, file, zeros, at)
         };
         zero_file(write, self.geometry.segment_bytes)?;

@@ -20,11 +20,16 @@ use super::recovery::Head;
 use super::sector::{FrameBuffer, SECTOR_DATA_BYTES, sectors_for};
 use super::segment::Segments;
 use super::{Geometry, LogHooks};
+use crate::pacing;
 use crate::step::Step;
 use crate::types::{LogId, Vote};
 use limits::FRAME_BYTES_MAX;
 
 const PAGE_SECTORS: usize = 8;
+/// The smallest commit of ext4's journal has three pages.
+const METADATA_SECTORS: f32 = 3.0 * PAGE_SECTORS as f32;
+/// About how many recent frames make up the mean size.
+const MEAN_FRAMES: f32 = 64.0;
 
 /// Watch channels for the log's durable state. Both close when the writer stops.
 pub struct OnDisk {
@@ -47,6 +52,7 @@ pub struct Writer<D> {
     preparing: Option<JoinHandle<io::Result<()>>>,
     /// Read from the hook at each new segment.
     allows_stale_sectors: bool,
+    frame_sectors_mean: f32,
     buffer: FrameBuffer,
     marked: Instant,
     mark_every: Duration,
@@ -93,6 +99,7 @@ impl<D: Disk> Writer<D> {
             last,
             used_percent,
             preparing: None,
+            frame_sectors_mean: 0.0,
             buffer: FrameBuffer::default(),
             marked: Instant::now(),
             mark_every,
@@ -179,9 +186,12 @@ impl<D: Disk> Writer<D> {
         written.map_err(|e| ("log write", e))?;
         let synced = segments.sync(Step::FrameSync, generation);
         synced.map_err(|e| ("log fsync", e))?;
+        let took = begun.elapsed();
+        pacing::note_log_sync(bytes.len(), took);
         if let Some(hook) = &self.hooks.wrote {
-            hook(begun.elapsed());
+            hook(took);
         }
+        self.frame_sectors_mean += (sectors as f32 - self.frame_sectors_mean) / MEAN_FRAMES;
 
         for entry in &batch.entries {
             self.range.append(entry.id);
@@ -214,16 +224,21 @@ impl<D: Disk> Writer<D> {
 
     /// The kernel would have to read an old page before it could overwrite a part of it.
     fn sectors_to_write(&self, frame_sectors: usize) -> usize {
-        if self.needs_zeroing(self.head.generation) {
+        if !self.allows_stale_sectors || self.is_first_use(self.head.generation) {
             return frame_sectors;
         }
         let end = (self.head.sector + frame_sectors).next_multiple_of(PAGE_SECTORS);
         end.min(self.segments.geometry().sectors()) - self.head.sector
     }
 
-    /// A file is always zeroed for its first use, because a sync of blocks that are only reserved also writes metadata.
-    fn needs_zeroing(&self, generation: u32) -> bool {
-        !self.allows_stale_sectors || generation <= self.segments.geometry().segments
+    fn is_first_use(&self, generation: u32) -> bool {
+        generation <= self.segments.geometry().segments
+    }
+
+    /// A sync of blocks that are only reserved also writes metadata. Zeros avoid that, but write more than they save if
+    /// frames are large.
+    fn is_worth_zeroing(&self, generation: u32) -> bool {
+        self.is_first_use(generation) && self.frame_sectors_mean < METADATA_SECTORS
     }
 
     fn mark(&mut self) -> io::Result<()> {
@@ -247,7 +262,7 @@ impl<D: Disk> Writer<D> {
         let panicked = || io::Error::other("the thread that prepares segments panicked");
         let next = self.head.generation + 1;
         let prepared = match self.preparing.take() {
-            None if self.needs_zeroing(next) => self.segments.zero(next),
+            None if !self.allows_stale_sectors => self.segments.zero(next),
             None => Ok(()),
             Some(thread) => thread.join().unwrap_or_else(|_| Err(panicked())),
         };
@@ -262,13 +277,15 @@ impl<D: Disk> Writer<D> {
     /// Zeroes the next segment on another thread, once a quarter of this one is used.
     fn prepare_early(&mut self) {
         let quarter = self.segments.geometry().sectors() / 4;
-        let is_due = self.head.sector >= quarter && self.needs_zeroing(self.head.generation + 1);
+        let is_wanted =
+            !self.allows_stale_sectors || self.is_worth_zeroing(self.head.generation + 1);
+        let is_due = self.head.sector >= quarter && is_wanted;
         if self.preparing.is_some() || !is_due || self.free_segments() == 0 {
             return;
         }
         let (segments, generation) = (self.segments.clone(), self.head.generation + 1);
         let thread = thread::spawn("log-prepare", move || segments.zero(generation));
-        // If no thread can be started, `roll` zeroes the segment.
+        // If no thread can be started, `roll` zeroes the segment where that is required.
         self.preparing = thread.ok();
     }
 }

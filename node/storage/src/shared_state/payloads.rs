@@ -1,20 +1,16 @@
-//! Reads payloads for responses and spills them to disk, without holding the state lock.
+//! Reads payloads for responses, without holding the state lock.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use host::thread::spawn_blocking;
 
 use super::{Shared, SharedState};
-use crate::files::is_full;
 use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
-const HANG_TIMEOUT: Duration = Duration::from_secs(120);
-/// Retry interval while the disk is full.
-const SPACE_RETRY: Duration = Duration::from_secs(1);
+pub(super) const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl SharedState {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile, and
@@ -50,7 +46,7 @@ impl SharedState {
         }
         // Boxed, because this future would otherwise be moved with that of every claim.
         Box::pin(async move {
-            let read = self.shared.on_disk("reading a payload", move || {
+            let read = self.shared.read_payloads(move || {
                 let read = |(index, payload)| Ok((index, cold.intact_payload(&payload)?));
                 wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
             });
@@ -68,62 +64,13 @@ impl SharedState {
         let (tables, cold) = (data.state.tables().clone(), data.payloads.cold.clone());
         move || cold.scrub(tables, round)
     }
-
-    /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that
-    /// is full too, this waits for disk space.
-    pub(crate) async fn spill(&self) -> io::Result<()> {
-        let buffers = &self.shared.scratch.buffers;
-        loop {
-            let excess = self.shared.data_mut().payloads.excess(buffers);
-            let Some(excess) = excess else {
-                return Ok(());
-            };
-            let shared = self.shared.clone();
-            let doing = "spilling payloads";
-            let put = self.shared.on_disk(doing, move || shared.put(excess));
-            match put.await? {
-                Some(moved) => self.shared.data_mut().payloads.spilled(&moved),
-                None if self.shared.data().payloads.are_full(buffers) => {
-                    tracing::warn!(
-                        "the disk is full; not applying entries until space is available"
-                    );
-                    tokio::time::sleep(SPACE_RETRY).await;
-                }
-                None => return Ok(()),
-            }
-        }
-    }
 }
 
 impl Shared {
-    /// Writes payloads to a spill and returns them, or returns `None` if the disk is full.
-    fn put(&self, payloads: Vec<(u64, Bytes)>) -> io::Result<Option<Vec<(u64, Bytes)>>> {
-        let checked = self
-            .snapshots
-            .or_without_ballast(|| self.scratch.check_space());
-        match checked {
-            Err(error) if is_full(&error) => return Ok(None),
-            checked => checked?,
-        }
-        // Only apply calls this, so creating the spill cannot race.
-        let newest = self.data().payloads.cold.newest_spill();
-        let spill = match newest {
-            Some(spill) => spill,
-            None => {
-                let spill = Arc::new(self.scratch.spill()?);
-                self.data_mut().payloads.cold.begin_spill(spill.clone());
-                spill
-            }
-        };
-        spill.put(&payloads)?;
-        Ok(Some(payloads))
-    }
-
     /// Runs `work` off the async threads. An error, a panic or a hang exits the process, and the next start re-reads
     /// the disk.
-    async fn on_disk<T: Send + 'static>(
+    async fn read_payloads<T: Send + 'static>(
         &self,
-        doing: &'static str,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let done = match tokio::time::timeout(HANG_TIMEOUT, spawn_blocking(work)).await {
@@ -133,6 +80,6 @@ impl Shared {
             Ok(Err(panicked)) => Err(io::Error::other(panicked)),
             Err(elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, elapsed)),
         };
-        done.inspect_err(|error| (self.fatal)(doing, error))
+        done.inspect_err(|error| (self.fatal)("reading a payload", error))
     }
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use tokio::sync::MutexGuard;
 
 use super::{Shared, SharedState};
-use crate::snapshot::{Cleanup, Frozen, PayloadSource, SnapshotHandle};
-use crate::tiers::Tiers;
+use crate::snapshot::{Cleanup, Frozen, NewFile, PayloadSource, SnapshotHandle};
+use crate::tiers::{Cold, Tiers};
 use crate::types::LogId;
 use state::model::{Feature, PayloadFacts};
 
@@ -69,13 +69,12 @@ impl SharedState {
             () = superseded => return Ok(None),
             flushed = flushed(applied) => flushed?,
         }
+        self.close_spilled_files(payloads.cold.clone()).await?;
         let shared = self.shared.clone();
         let written = self.snapshot_thread.run(move || {
             if cleanup.is_some() {
-                let keeps = payloads
-                    .base()
-                    .map(|base| shared.snapshots.plan(&frozen, &base, cleanup));
-                if !keeps.transpose()?.unwrap_or_default().contains(&false) {
+                let drops = |base| shared.snapshots.would_drop_a_file(&frozen, base, cleanup);
+                if !payloads.base().map_or(Ok(false), drops)? {
                     return Ok(None);
                 }
             }
@@ -83,7 +82,9 @@ impl SharedState {
             let published = shared.snapshots.publish(written)?;
             published.damage.lock().needs_checkpoint &= !is_needed;
             let unneeded = shared.data_mut().payloads.rebase(published.clone());
-            drop(unneeded);
+            if let Some(Err(error)) = unneeded.map(Cold::discard) {
+                tracing::warn!(%error, "cannot remove spilled payloads gradually");
+            }
             Ok(Some(published))
         });
         match written.await {
@@ -154,6 +155,14 @@ struct Source<'a> {
 impl PayloadSource for Source<'_> {
     fn base(&self) -> Option<SnapshotHandle> {
         self.payloads.base()
+    }
+
+    fn spilled_files(&self) -> Vec<NewFile> {
+        self.payloads.spilled_files()
+    }
+
+    fn spilled_offset(&self, seq: u64) -> io::Result<Option<u64>> {
+        self.payloads.spilled_offset(seq)
     }
 
     fn check_wanted(&self) -> io::Result<()> {

@@ -4,22 +4,24 @@
 //! new and compacted payloads ─▶ payload files, fsynced, read back ─▶ fsync directory ─▶ rows and the list of files
 //! ```
 //!
-//! The files that the previous checkpoint has already written are only named again. A payload file is removed once
-//! neither of the two kept checkpoints names it.
+//! The files of the previous checkpoint are only named again, and those of a spill get a hard link. A payload file is
+//! removed once neither of the two kept checkpoints names it.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::iter;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::compaction::{FileUse, files_to_keep};
-use super::format::FileEntry;
-use super::payload_files::{self, PayloadFile};
+use super::format::{BLOCK_BYTES, FileEntry};
+use super::payload_files::{self, NewFile, PayloadFile};
 use super::read::PayloadOffsets;
 use super::write::encode_checkpoint;
 use super::{Content, Frozen, PayloadSource, SnapshotHandle, Snapshots};
 use crate::files::{corrupt, free_bytes, link, remove_if_exists, sync_directory};
+use crate::pacing::pace;
 use crate::step::Step;
 use limits::{ERASE_AFTER_MS, PAYLOAD_FILE_BYTES};
 use state::model::PayloadFacts;
@@ -63,34 +65,53 @@ impl SnapshotHandle {
 }
 
 impl Snapshots {
-    /// Returns for each payload file of `base` whether a checkpoint of this state keeps it.
-    pub(crate) fn plan(
+    /// Whether a checkpoint of this state would drop a payload file of `base`.
+    pub(crate) fn would_drop_a_file(
         &self,
         frozen: &Frozen,
-        base: &SnapshotHandle,
+        base: SnapshotHandle,
+        cleanup: Option<Cleanup>,
+    ) -> io::Result<bool> {
+        let existing = ExistingFiles {
+            base: Some(base),
+            spilled: Vec::new(),
+        };
+        Ok(self.plan(frozen, &existing, cleanup)?.contains(&false))
+    }
+
+    /// Returns for each existing file whether a checkpoint of this state keeps it.
+    fn plan(
+        &self,
+        frozen: &Frozen,
+        existing: &ExistingFiles,
         cleanup: Option<Cleanup>,
     ) -> io::Result<Vec<bool>> {
-        let mut files = Vec::from_iter(base.payload_files().iter().map(|file| FileUse {
-            bytes: file.entry.bytes,
+        let unused = |bytes, is_overdue| FileUse {
+            bytes,
             live_bytes: 0,
-            is_overdue: cleanup.is_some_and(|cleanup| cleanup.erases(file)),
-        }));
+            is_overdue,
+        };
+        let is_overdue = |file| cleanup.is_some_and(|cleanup| cleanup.erases(file));
+        let of_base = existing.of_base().iter();
+        let mut files = Vec::from_iter(of_base.map(|it| unused(it.entry.bytes, is_overdue(it))));
+        files.extend(existing.spilled.iter().map(|it| unused(it.bytes, false)));
         let mut new_bytes = 0;
         for payload in frozen.tables.payloads() {
-            let sum = base
-                .file_of(payload.seq)
-                .map_or(&mut new_bytes, |slot| &mut files[slot].live_bytes);
+            let slot = existing.slot_of(payload.seq);
+            let sum = slot.map_or(&mut new_bytes, |slot| &mut files[slot].live_bytes);
             *sum += payload.bytes as u64;
         }
         let mut keeps = files_to_keep(&files, new_bytes, free_bytes(&self.dir)?);
         // A damaged payload cannot be copied.
-        let findings = base.damage.lock();
-        let damaged = findings
-            .seqs()
-            .filter(|seq| frozen.tables.payload(*seq).is_some());
-        damaged
-            .filter_map(|seq| base.file_of(seq))
-            .for_each(|slot| keeps[slot] = true);
+        if let Some(base) = &existing.base {
+            let findings = base.damage.lock();
+            let damaged = findings
+                .seqs()
+                .filter(|seq| frozen.tables.payload(*seq).is_some());
+            damaged
+                .filter_map(|seq| base.file_of(seq))
+                .for_each(|slot| keeps[slot] = true);
+        }
         Ok(keeps)
     }
 
@@ -162,6 +183,30 @@ impl Snapshots {
     }
 }
 
+/// The files that already hold payloads of a checkpoint. Their slots count those of the base first.
+struct ExistingFiles {
+    base: Option<SnapshotHandle>,
+    spilled: Vec<NewFile>,
+}
+
+impl ExistingFiles {
+    fn of_base(&self) -> &[PayloadFile] {
+        self.base.as_ref().map_or(&[], |base| base.payload_files())
+    }
+
+    fn base_of(&self, seq: u64) -> Option<&SnapshotHandle> {
+        (self.base.as_ref()).filter(|base| seq <= base.header.meta.last_seq)
+    }
+
+    fn slot_of(&self, seq: u64) -> Option<usize> {
+        if let Some(base) = self.base_of(seq) {
+            return base.file_of(seq);
+        }
+        let slot = self.spilled.partition_point(|file| file.last_seq < seq);
+        (slot < self.spilled.len()).then_some(self.of_base().len() + slot)
+    }
+}
+
 /// Where the payloads of a checkpoint are.
 struct Layout<'a> {
     snapshots: &'a Snapshots,
@@ -177,22 +222,36 @@ impl Layout<'_> {
         source: &mut dyn PayloadSource,
         cleanup: Option<Cleanup>,
     ) -> io::Result<()> {
-        let (base, mut kept) = (source.base(), Vec::new());
-        if let Some(base) = &base {
-            let keeps = self.snapshots.plan(frozen, base, cleanup)?;
-            for (file, keeps) in base.payload_files().iter().zip(keeps) {
+        let existing = ExistingFiles {
+            base: source.base(),
+            spilled: source.spilled_files(),
+        };
+        let keeps = self.snapshots.plan(frozen, &existing, cleanup)?;
+        let (mut keeps, mut kept) = (keeps.into_iter(), Vec::new());
+        if let Some(base) = &existing.base {
+            for (file, keeps) in base.payload_files().iter().zip(&mut keeps) {
                 kept.push(keeps.then(|| self.share(base, file)).flatten());
             }
         }
-        let kept_in = |payload: &PayloadFacts| kept[base.as_ref()?.file_of(payload.seq)?];
+        for (file, keeps) in existing.spilled.iter().zip(keeps) {
+            source.check_wanted()?;
+            kept.push(
+                keeps
+                    .then(|| self.adopt(frozen, file))
+                    .transpose()?
+                    .flatten(),
+            );
+        }
+        let kept_in = |payload: &PayloadFacts| kept[existing.slot_of(payload.seq)?];
         let mut payloads = frozen.tables.payloads().peekable();
         while let Some(&first) = payloads.peek() {
             match kept_in(&first) {
                 _ if first.bytes == 0 => self.offsets.add(first.seq, 0),
                 Some(file) => {
-                    let offset = base
-                        .as_ref()
-                        .and_then(|base| base.payload_offsets.get(first.seq));
+                    let offset = match existing.base_of(first.seq) {
+                        Some(base) => base.payload_offsets.get(first.seq),
+                        None => source.spilled_offset(first.seq)?,
+                    };
                     let missing =
                         || corrupt(format!("the payload of task {} is missing", first.seq));
                     self.offsets.add(first.seq, offset.ok_or_else(missing)?);
@@ -219,25 +278,40 @@ impl Layout<'_> {
         source: &mut dyn PayloadSource,
     ) -> io::Result<()> {
         let (number, path) = self.new_name();
-        let mut file = FileEntry {
-            number,
-            last_seq: 0,
-            bytes: 0,
-            created_ms: frozen.tables.meta.wall_time_ms.0,
-        };
-        let next = || {
-            let payload = (file.bytes < PAYLOAD_FILE_BYTES).then(|| payloads.next())??;
-            self.offsets.add(payload.seq, file.bytes);
-            (file.last_seq, file.bytes) = (payload.seq, file.bytes + payload.bytes as u64);
-            Some(
-                source
-                    .check_wanted()
-                    .and_then(|()| source.payload(&payload)),
-            )
-        };
-        payload_files::write(&path, iter::from_fn(next))?;
-        self.files.push(file);
+        let (mut file, mut block) = (NewFile::create(&path)?, Vec::new());
+        while !file.is_full() {
+            let mut last_seq = None;
+            let block_bytes = (PAYLOAD_FILE_BYTES - file.bytes).min(BLOCK_BYTES as u64);
+            while (block.len() as u64) < block_bytes
+                && let Some(payload) = payloads.next()
+            {
+                source.check_wanted()?;
+                self.offsets
+                    .add(payload.seq, file.bytes + block.len() as u64);
+                block.extend_from_slice(&source.payload(&payload)?);
+                last_seq = Some(payload.seq);
+            }
+            let Some(last_seq) = last_seq else { break };
+            file.append(&block, last_seq)?;
+            pace(block.len());
+            block.clear();
+        }
+        file.finish()?;
+        self.files.push(file.entry(number, &frozen.tables));
         Ok(())
+    }
+
+    /// Makes a spilled file durable under a second name. If that fails, its payloads are copied.
+    fn adopt(&mut self, frozen: &Frozen, spilled: &NewFile) -> io::Result<Option<FileEntry>> {
+        let Some(number) = self.link(spilled.file.path(), spilled.file.file()) else {
+            return Ok(None);
+        };
+        if let Err(error) = spilled.finish() {
+            tracing::warn!(%error, "cannot use a spilled file; copying its payloads");
+            payload_files::remove(&self.snapshots.dir, [number])?;
+            return Ok(None);
+        }
+        Ok(Some(spilled.entry(number, &frozen.tables)))
     }
 
     /// A snapshot, or a file of another directory, gets a hard link. Without one, its payloads are copied.
@@ -247,17 +321,21 @@ impl Layout<'_> {
         {
             return Some(file.entry);
         }
-        // A restore unlinks its snapshot, and a failed cleanup may have put a checkpoint in its place.
-        let from = file.path(&base.path);
-        if from.metadata().ok()?.ino() != file.file.metadata().ok()?.ino() {
-            return None;
-        }
-        let (number, path) = self.new_name();
-        let linked = link(Step::PayloadsLink, &from, &path);
-        linked.ok().map(|()| FileEntry {
+        let number = self.link(&file.path(&base.path), &file.file)?;
+        Some(FileEntry {
             number,
             ..file.entry
         })
+    }
+
+    /// Returns the number of the new name.
+    fn link(&mut self, from: &Path, file: &File) -> Option<u64> {
+        // A restore unlinks its snapshot, and a failed cleanup may have put a checkpoint in its place.
+        if from.metadata().ok()?.ino() != file.metadata().ok()?.ino() {
+            return None;
+        }
+        let (number, path) = self.new_name();
+        link(Step::PayloadsLink, from, &path).ok().map(|()| number)
     }
 
     fn new_name(&mut self) -> (u64, PathBuf) {

@@ -13,6 +13,7 @@ use super::handle::{Content, buffer};
 use super::read::{Block, Blocks, FileAt};
 use super::write::encoded_bytes;
 use crate::files::{bail_corrupt, corrupt};
+use crate::pacing::pace;
 
 /// The bytes of a state's snapshot, whether its file is a snapshot or a checkpoint.
 #[derive(Debug, Clone)]
@@ -87,7 +88,7 @@ impl Export {
     pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let source = &self.source;
         match &source.content {
-            Content::Snapshot(_) => source.read_at(offset, length),
+            Content::Snapshot(_) => source.read_at(offset, length).inspect(|it| pace(it.len())),
             Content::Checkpoint { parts, .. } => {
                 let mut bytes = buffer(self.bytes, offset, length);
                 source.note_export(source.parts(parts)?.read(source, offset, &mut bytes))?;
@@ -166,5 +167,6 @@ fn with_payloads(checkpoint: &SnapshotHandle, mut rows: &[u8]) -> io::Result<(Ve
         block = record.encode(block).map_err(io::Error::other)?;
         (rows, count) = (rest, count + 1);
     }
+    pace(block.len());
     Ok((block, count))
 }

@@ -13,7 +13,7 @@ use super::export::Parts;
 use super::format::{Header, Kind, Position};
 use super::payload_files::PayloadFile;
 use super::read::{PayloadOffsets, peek, verify};
-use crate::files::{corrupt, remove_if_exists};
+use crate::files::{corrupt, open_shared, remove_if_exists};
 use crate::identity::Lineage;
 use crate::step::Step;
 use state::model::{Feature, PayloadFacts};
@@ -78,7 +78,7 @@ impl SnapshotHandle {
         identity: &Lineage,
         verification: Verification,
     ) -> io::Result<SnapshotHandle> {
-        let file = File::open(path)?;
+        let file = open_shared(path)?;
         let checked = match verification {
             Verification::Full => verify(&file)?,
             Verification::HeaderOnly => peek(&file)?,

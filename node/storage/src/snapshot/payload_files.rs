@@ -3,18 +3,21 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use crc32c::{Crc32cReader, Crc32cWriter};
+use crc32c::{Crc32cReader, crc32c_append};
 use rustix::fs::{Advice, fadvise};
 
 use super::format::{BLOCK_BYTES, FileEntry, Header};
 use super::read::FileAt;
-use crate::files::{WritableFile, bail_corrupt, if_exists, paths_in, remove_if_exists};
+use crate::files::{
+    WritableFile, bail_corrupt, if_exists, open_shared, paths_in, remove_gradually,
+};
 use crate::step::Step;
+use limits::PAYLOAD_FILE_BYTES;
+use state::format::Tables;
 
 const EXTENSION: &str = ".payloads";
 
@@ -27,7 +30,7 @@ pub struct PayloadFile {
 impl PayloadFile {
     pub fn open(checkpoint: &Path, entry: FileEntry) -> io::Result<PayloadFile> {
         let name = name(entry.number);
-        match if_exists(File::open(checkpoint.with_file_name(&name)))? {
+        match if_exists(open_shared(&checkpoint.with_file_name(&name)))? {
             Some(file) if file.metadata()?.len() >= entry.bytes => Ok(PayloadFile {
                 entry,
                 file: file.into(),
@@ -76,28 +79,75 @@ pub fn numbers_in(dir: &Path) -> io::Result<BTreeSet<u64>> {
 }
 
 pub fn remove(dir: &Path, numbers: impl IntoIterator<Item = u64>) -> io::Result<()> {
-    let remove = |number| remove_if_exists(Step::PayloadsRemove, &dir.join(name(number)));
+    let remove = |number| remove_file(&dir.join(name(number)));
     numbers.into_iter().try_for_each(remove)
 }
 
-/// Writes a file, syncs it and reads it back from the disk.
-pub fn write(path: &Path, payloads: impl Iterator<Item = io::Result<Bytes>>) -> io::Result<()> {
-    let file = WritableFile::create_new(Step::PayloadsCreate, path)?;
-    let mut out = BufWriter::with_capacity(
-        BLOCK_BYTES,
-        Crc32cWriter::new(file.writer(Step::PayloadsWrite)),
-    );
-    for payload in payloads {
-        out.write_all(&payload?)?;
+fn remove_file(path: &Path) -> io::Result<()> {
+    remove_gradually(Step::PayloadsRemove, path)
+}
+
+/// A payload file that no checkpoint names yet. A checkpoint or a spill writes it.
+#[derive(Debug, Clone)]
+pub struct NewFile {
+    pub file: Arc<WritableFile>,
+    pub last_seq: u64,
+    pub bytes: u64,
+    checksum: u32,
+}
+
+impl NewFile {
+    pub fn create(path: &Path) -> io::Result<NewFile> {
+        Ok(NewFile {
+            file: WritableFile::create_new(Step::PayloadsCreate, path)?.into(),
+            last_seq: 0,
+            bytes: 0,
+            checksum: 0,
+        })
     }
-    out.flush()?;
-    file.sync(Step::PayloadsSync)?;
-    fadvise(file.file(), 0, None, Advice::DontNeed)?;
-    let mut read =
-        io::BufReader::with_capacity(BLOCK_BYTES, Crc32cReader::new(FileAt::new(file.file())));
-    io::copy(&mut read, &mut io::sink())?;
-    if read.get_ref().crc32c() != out.get_ref().crc32c() {
-        bail_corrupt!("{} does not hold what was written", path.display());
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= PAYLOAD_FILE_BYTES
     }
-    Ok(())
+
+    /// Appends consecutive payloads, up to that of task `last_seq`.
+    pub fn append(&mut self, payloads: &[u8], last_seq: u64) -> io::Result<()> {
+        self.file
+            .append(Step::PayloadsWrite, payloads, self.bytes)?;
+        self.checksum = crc32c_append(self.checksum, payloads);
+        (self.last_seq, self.bytes) = (last_seq, self.bytes + payloads.len() as u64);
+        Ok(())
+    }
+
+    /// Syncs the file and reads it back from the disk.
+    pub fn finish(&self) -> io::Result<()> {
+        let file = &self.file;
+        file.sync(Step::PayloadsSync)?;
+        fadvise(file.file(), 0, None, Advice::DontNeed)?;
+        // Read-ahead would put megabytes in front of the log's next sync.
+        fadvise(file.file(), 0, None, Advice::Random)?;
+        let read = Crc32cReader::new(FileAt::new(file.file()));
+        let mut read = io::BufReader::with_capacity(BLOCK_BYTES, read);
+        io::copy(&mut read, &mut io::sink())?;
+        if read.get_ref().crc32c() != self.checksum {
+            bail_corrupt!("{} does not hold what was written", file.path().display());
+        }
+        Ok(())
+    }
+
+    /// No clone may be in use.
+    pub fn remove(self) -> io::Result<()> {
+        remove_file(self.file.path())
+    }
+
+    /// The file's entry in a checkpoint of this state. A spill may have continued with newer tasks.
+    pub(super) fn entry(&self, number: u64, tables: &Tables) -> FileEntry {
+        let meta = &tables.meta;
+        FileEntry {
+            number,
+            last_seq: self.last_seq.min(meta.last_seq),
+            bytes: self.bytes,
+            created_ms: meta.wall_time_ms.0,
+        }
+    }
 }

@@ -41,6 +41,7 @@ impl Read for FileAt<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(buffer, self.offset)?;
         self.offset += read as u64;
+        crate::pacing::pace(read);
         Ok(read)
     }
 }

@@ -63,7 +63,7 @@ impl SnapshotReceiver {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
-        let written = self.file.write_at(Step::ChunkWrite, chunk, offset);
+        let written = self.file.append(Step::ChunkWrite, chunk, offset);
         self.restart_unless(written)?;
         self.received += chunk.len() as u64;
         Ok(())

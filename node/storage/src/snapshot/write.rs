@@ -8,6 +8,7 @@ use super::SnapshotHandle;
 use super::format::{
     self, BLOCK_BYTES, FileEntry, HASH_BYTES, Header, Kind, LENGTH_BYTES, Position, Record, chained,
 };
+use super::payload_files::NewFile;
 use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
 use crate::files::bail_corrupt;
@@ -45,6 +46,16 @@ pub trait PayloadSource {
     /// The snapshot or checkpoint that has the older payloads. A checkpoint shares its files.
     fn base(&self) -> Option<SnapshotHandle> {
         None
+    }
+
+    /// The closed files that hold the next payloads, in order. A checkpoint shares these too.
+    fn spilled_files(&self) -> Vec<NewFile> {
+        Vec::new()
+    }
+
+    /// Where a payload is in its spilled file.
+    fn spilled_offset(&self, _seq: u64) -> io::Result<Option<u64>> {
+        Ok(None)
     }
 
     /// Called before each row. An error aborts the snapshot.

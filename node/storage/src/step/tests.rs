@@ -31,10 +31,7 @@ const CHANGES: [&str; 20] = [
     "DirBuilder",
 ];
 /// How often a file may use a raw operation.
-const EXCEPTIONS: [(&str, &str, usize); 5] = [
-    // A restart deletes spills unread, so a crash cannot leave them in a state that matters.
-    ("spill.rs", "File::create", 1),
-    ("spill.rs", ".write_all_at(", 1),
+const EXCEPTIONS: [(&str, &str, usize); 3] = [
     // These open a file that is written through steps, or run inside a step.
     ("log/segment.rs", ".write(true)", 1),
     ("log/segment.rs", "disk.write_at(", 1),
@@ -52,7 +49,10 @@ fn product_sources(directory: &Path, below: &str, into: &mut Vec<(String, String
         } else if name != "tests.rs" && !path.starts_with("step") && !path.contains("tests/") {
             let text = fs::read_to_string(entry.path()).unwrap();
             let product = text.split("#[cfg(test)]\nmod tests {").next();
-            let product = product.unwrap_or_default().replace("WritableFile::", "");
+            let product = product
+                .unwrap_or_default()
+                .replace("WritableFile::", "")
+                .replace("NewFile::", "");
             into.push((path, product));
         }
     }

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use super::*;
+use crate::files::paths_in;
 use crate::snapshot::write::encode;
 use crate::snapshot::{Cleanup, Content, Export, Frozen, verify_stream};
 use limits::ERASE_AFTER_MS;
@@ -53,9 +54,7 @@ impl Member {
     }
 
     fn payload_files(&self) -> BTreeMap<PathBuf, u64> {
-        let paths = crate::files::paths_in(self.store.snapshots().dir())
-            .unwrap()
-            .into_iter();
+        let paths = paths_in(self.store.snapshots().dir()).unwrap().into_iter();
         let paths = paths.filter(|path| path.extension().is_some_and(|it| it == "payloads"));
         paths
             .map(|path| (path.clone(), path.metadata().unwrap().len()))
@@ -91,6 +90,81 @@ async fn a_backlog_is_written_once() {
     assert_eq!(member.payload_files().pop_first(), backlog);
     assert_eq!(member.file_sizes(), [100_000, 1_000, 1_000]);
     member.has_payloads(0..100, 1_000).await;
+}
+
+/// The inode of each file in the spills.
+fn spilled_inodes(member: &Member) -> Vec<u64> {
+    let spills = paths_in(&member.root.path().join("scratch")).unwrap();
+    let files = spills.iter().flat_map(|spill| paths_in(spill).unwrap());
+    files.map(|path| path.metadata().unwrap().ino()).collect()
+}
+
+#[tokio::test]
+async fn spilled_payloads_are_not_written_again() {
+    let in_memory = BufferPlan::default().fresh_payload_bytes / LARGE;
+    let mut member = Member::with_checkpoints().await;
+    // The first file of each later round also has payloads that the previous checkpoint took from memory.
+    for round in 0..3 {
+        member.create(round * 80..(round + 1) * 80, LARGE).await;
+        let (before, spilled) = (member.payload_files(), spilled_inodes(&member));
+        member.cut().await.unwrap();
+        let mut written = member.payload_files();
+        written.retain(|path, _| {
+            !before.contains_key(path) && !spilled.contains(&path.metadata().unwrap().ino())
+        });
+        let written = written.values().sum::<u64>() as usize / LARGE;
+        assert!(
+            written <= 2 * in_memory + 2,
+            "{written} MiB in round {round}"
+        );
+        member.has_payloads(0..(round + 1) * 80, LARGE).await;
+    }
+    member.restart().has_payloads(0..240, LARGE).await;
+}
+
+#[tokio::test]
+async fn a_spilled_file_with_newer_tasks_is_shared_by_two_checkpoints() {
+    let mut member = Member::with_checkpoints().await;
+    member.create(0..30, LARGE).await;
+    let store = member.store.clone();
+    let log = tokio::sync::Mutex::new(&mut member);
+    // These tasks arrive after the checkpoint has copied the state.
+    let flushed = |_| async {
+        log.lock().await.create(30..60, LARGE).await;
+        Ok(())
+    };
+    store.take_snapshot(flushed).await.unwrap();
+    drop(store);
+    assert_eq!(member.file_sizes().len(), 1);
+    member.has_payloads(0..60, LARGE).await;
+    member.cut().await.unwrap();
+    member.delete(0..30).await;
+    member.clean_up(URGENT).await.unwrap();
+    member.restart().has_payloads(30..60, LARGE).await;
+}
+
+#[tokio::test]
+async fn a_spilled_file_that_is_damaged_is_never_named() {
+    let mut member = Member::with_checkpoints().await;
+    member.create(0..40, LARGE).await;
+    member.delete(0..1).await;
+    let spilled = member.root.path().join("scratch/0/payloads-0");
+    flip(&spilled, 0);
+    member.cut().await.unwrap();
+    assert_eq!(spilled.metadata().unwrap().nlink(), 1);
+    member.restart().has_payloads(1..40, LARGE).await;
+}
+
+#[tokio::test]
+async fn a_backup_outlasts_the_gradual_removal_of_its_files() {
+    let mut member = Member::with_checkpoints().await;
+    member.create(0..6, LARGE).await;
+    let backup = member.cut().await.unwrap().export().unwrap();
+    member.delete(0..6).await;
+    member.clean_up(URGENT).await.unwrap();
+    assert_eq!(member.file_sizes(), [0; 0]);
+    let snapshot = read_all(&backup, LARGE);
+    assert_eq!(verify_stream(&snapshot[..]).unwrap().id, backup.id);
 }
 
 #[tokio::test]
