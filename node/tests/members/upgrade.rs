@@ -181,13 +181,12 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     upgrade.finalize().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_6 names"]
-async fn an_upgrade_can_be_reverted_until_it_is_finalized() {
-    let earlier = std::env::var("TASKSTORE_LEVEL_6").unwrap();
+/// Holds the level of the earlier binary, goes back to that binary, upgrades again and finalizes.
+async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
+    let earlier = std::env::var(variable).unwrap();
     let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
     for binary in [TASKSTORE, &earlier, TASKSTORE] {
-        upgrade.roll(binary, 6).await;
+        upgrade.roll(binary, level).await;
     }
     upgrade.finalize().await;
 
@@ -200,11 +199,13 @@ async fn an_upgrade_can_be_reverted_until_it_is_finalized() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_6 names"]
+async fn an_upgrade_from_level_6_can_be_reverted_until_it_is_finalized() {
+    upgrade_revert_and_finalize("TASKSTORE_LEVEL_6", 6).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_7 names"]
-async fn a_store_of_level_7_is_upgraded_and_reverted() {
-    let earlier = std::env::var("TASKSTORE_LEVEL_7").unwrap();
-    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
-    for binary in [TASKSTORE, &earlier] {
-        upgrade.roll(binary, 7).await;
-    }
+async fn an_upgrade_from_level_7_can_be_reverted_until_it_is_finalized() {
+    upgrade_revert_and_finalize("TASKSTORE_LEVEL_7", 7).await;
 }

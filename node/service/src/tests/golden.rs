@@ -335,6 +335,24 @@ fn of_level_7(golden: &mut Golden) {
     }
 }
 
+fn of_level_8(golden: &mut Golden) {
+    golden.line("8/request/payloads", Request::GetPayloads(vec![2, 300]));
+    golden.line("8/request/workers", Request::ListWorkers(Some(name("ns"))));
+    golden.line("8/samples", [Samples::None, Samples::Recent, Samples::Day]);
+    let copies = vec![
+        PayloadCopy::Intact(Bytes::from_static(b"p")),
+        PayloadCopy::Searching,
+        PayloadCopy::Missing,
+    ];
+    let workers = Encoded(v1::ListWorkersResponse::default());
+    for (what, response) in [
+        ("payloads", PeerResponse::Payloads(copies)),
+        ("workers", PeerResponse::Workers(workers)),
+    ] {
+        golden.line(&format!("8/answer/{what}"), Ok::<_, Error>(response));
+    }
+}
+
 pub(crate) fn acquired() -> Response {
     let written = WriteResult {
         done: true,
@@ -360,5 +378,6 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_5(&mut golden);
     golden.line("6/error/sealed", Error::sealed());
     of_level_7(&mut golden);
+    of_level_8(&mut golden);
     golden.check(include_str!("golden.txt"));
 }

@@ -20,6 +20,7 @@ use crate::testing::golden::Golden;
 
 mod level_6;
 mod level_7;
+mod level_8;
 
 fn new_task() -> NewTask {
     NewTask {
@@ -304,6 +305,7 @@ fn encodings_match_the_golden_file() {
     level_5(&mut golden);
     level_6::encodings(&mut golden);
     level_7::encodings(&mut golden);
+    level_8::encodings(&mut golden);
     golden.check(include_str!("golden.txt"));
 }
 

@@ -38,6 +38,9 @@ pub async fn write(cluster: &Cluster, level: Level) {
             .await
             .unwrap();
     }
+    if level.has(Feature::Workflows) {
+        write_workflow(cluster).await;
+    }
     let mut unfinished = None;
     for (number, (id, queue, payload)) in tasks().enumerate() {
         if number % 16 == 8 {
@@ -84,6 +87,42 @@ pub async fn write(cluster: &Cluster, level: Level) {
     client.create(create).await.unwrap();
 }
 
+/// The last step waits for the first, which runs in a group with a rate limit.
+async fn write_workflow(cluster: &Cluster) {
+    let client = cluster.client(&[0]);
+    let settings = v1::SetQueueRequest {
+        namespace: "shop".into(),
+        queue: "steps".into(),
+        rules: Some(v1::QueueRules {
+            group_starts_max: 5,
+            group_starts_per_ms: 3_600_000,
+            keep_payloads: true,
+            ..Default::default()
+        }),
+    };
+    client.call(settings).await.unwrap();
+    let steps = [("ship", ""), ("charge", "ship")].map(|(id, parent)| v1::NewTask {
+        id: id.into(),
+        parent: parent.into(),
+        group: "customer".into(),
+        needs_success: parent.is_empty(),
+        ..Default::default()
+    });
+    let create = v1::CreateBatchRequest {
+        namespace: "shop".into(),
+        queue: "steps".into(),
+        tasks: steps.into(),
+    };
+    client.call(create).await.unwrap();
+    let claim = v1::ClaimRequest {
+        queues: vec!["steps".into()],
+        lease_ms: 3_600_000,
+        worker: "worker-1".into(),
+        ..claim(0)
+    };
+    assert_eq!(client.claim(claim).await.unwrap().tasks.len(), 1);
+}
+
 pub async fn check(cluster: &Cluster, level: Level) {
     let client = cluster.client(&[0]);
     for (id, queue, payload) in tasks().filter(|(_, queue, _)| *queue != "completed") {
@@ -105,6 +144,18 @@ pub async fn check(cluster: &Cluster, level: Level) {
         (stats.completed_total as usize, stats.available),
         (TASKS / QUEUES.len(), 1)
     );
+    if level.has(Feature::Workflows) {
+        let last = client.get(get("ship")).await.unwrap();
+        assert!(
+            last.needs_success && last.state() == v1::TaskState::Pending,
+            "{last:?}"
+        );
+        let first = client.get(get("charge")).await.unwrap();
+        assert!(
+            first.started_ms > 0 && first.worker == "worker-1",
+            "{first:?}"
+        );
+    }
     if level.has(Feature::Records) {
         let record = Records::new(client, "shop")
             .get::<String>("key")

@@ -109,6 +109,11 @@ async fn level_7_opens_whole() {
     opens_whole(cluster, Level(7)).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn level_8_opens_whole() {
+    opens_whole(unpack(Level(8)), Level(8)).await;
+}
+
 /// With `TASKSTORE_RECORD=BINARY`, tests that binary's directory instead, and saves it as the archive of its level.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_directory_opens_whole() {

@@ -1,12 +1,12 @@
-//! Finds the behaviour of feature level 7 that a log never reaches, and therefore does not pin.
+//! Finds the behaviour of a feature level that a log never reaches, and therefore does not pin.
 
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::format::Tables;
-use crate::model::{Evicted, Feature, TaskRow};
+use crate::format::{Row, Tables};
+use crate::model::{Evicted, Feature, TaskRow, failure};
 
-const EVENTS: &[&str] = &[
+const LEVEL_7: &[&str] = &[
     "memory limited by store",
     "memory limited by quota",
     "storage limited by store",
@@ -32,15 +32,37 @@ const EVENTS: &[&str] = &[
     "seal of the store",
 ];
 
+const LEVEL_8: &[&str] = &[
+    "temporary shortage",
+    "evicted tasks",
+    "error of an expired lease",
+    "lost payload",
+    "stopped step",
+    "resumed step",
+    "Run of a workflow",
+    "Cancel of a workflow",
+    "Delete of a workflow",
+    "start in a group's window",
+    "kept payload",
+    "evicted kept payload",
+    "earlier error with a start",
+];
+
 /// Also prints how often each event occurs.
-pub fn missing(log: &[Recorded]) -> Vec<&'static str> {
+pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
+    let events = match level.0 {
+        ..7 => return Vec::new(),
+        7 => LEVEL_7,
+        8 => LEVEL_8,
+        9.. => panic!("list the events of level {level}"),
+    };
     let mut state = State::with_limits(limits());
     let mut seen = Seen::default();
     for (index, (entry, _)) in (1..).zip(log) {
         let entry: Entry = postcard::from_bytes(entry).expect("an entry");
         let before = state.tables().clone();
         let outcomes = state.apply(LogPosition::new(1, index), entry.clone(), &mut Vec::new());
-        if before.capacity.is_some() {
+        if before.capacity.is_some() && before.meta.feature_level == level {
             for (command, outcome) in entry.commands.iter().zip(outcomes.expect("a known level")) {
                 seen.outcome(command.content(), outcome, &state);
             }
@@ -48,7 +70,7 @@ pub fn missing(log: &[Recorded]) -> Vec<&'static str> {
         }
     }
     println!("{:?}", seen.0);
-    let events = EVENTS.iter().copied();
+    let events = events.iter().copied();
     events
         .filter(|event| !seen.0.contains_key(*event))
         .collect()
@@ -73,6 +95,8 @@ impl Seen {
             (Command::Act(act), Outcome::ActedOnAll { tasks: 1.., .. }) => {
                 let is_search = matches!(act.target, Target::Found(..));
                 self.add_if(is_search, &format!("{:?} by search", act.action));
+                let is_workflow = matches!(act.target, Target::Workflow(_));
+                self.add_if(is_workflow, &format!("{:?} of a workflow", act.action));
             }
             (Command::Claim(claim), Outcome::Claimed(_)) => {
                 let namespace = state.index.namespace(&claim.namespace);
@@ -105,6 +129,32 @@ impl Seen {
         }
     }
 
+    fn task(&mut self, old: &TaskRow, new: &TaskRow) {
+        let states = (old.state(), new.state());
+        if let Some(error) = new
+            .history()
+            .error
+            .as_deref()
+            .filter(|_| states.0 != states.1)
+        {
+            self.add_if(error == failure::LEASE_EXPIRED, "error of an expired lease");
+            self.add_if(error == failure::PAYLOAD_LOST, "lost payload");
+        }
+        let is_stopped = |row: &TaskRow| {
+            let error = row.history().error.as_deref().unwrap_or_default();
+            row.state() == TaskState::Cancelled && error.starts_with(failure::STOPPED)
+        };
+        self.add_if(!is_stopped(old) && is_stopped(new), "stopped step");
+        self.add_if(
+            is_stopped(old) && new.finished_ms().is_none(),
+            "resumed step",
+        );
+        let is_kept =
+            |row: &TaskRow| row.state() == TaskState::Completed && row.payload().is_some();
+        self.add_if(!is_kept(old) && is_kept(new), "kept payload");
+        self.add_if(is_kept(old) && !is_kept(new), "evicted kept payload");
+    }
+
     fn changes(&mut self, before: &Tables, state: &State) {
         let after = state.tables();
         let [old, new] = [before, after].map(|it| it.capacity.expect("the store has budgets"));
@@ -119,8 +169,17 @@ impl Seen {
                 false => "seal of a split",
             });
         }
+        let has_window = after.group_windows.all().next().is_some();
+        self.add_if(has_window, "start in a group's window");
+        let has_start = after
+            .rows()
+            .any(|row| matches!(row, Row::StartedErrors(..)));
+        self.add_if(has_start, "earlier error with a start");
         let error_bytes = |row: &TaskRow| row.history().error.as_deref().map_or(0, str::len);
         for new in after.tasks.values() {
+            if let Some(old) = before.tasks.get(new.seq) {
+                self.task(old, new);
+            }
             // Leaves out the tasks that a worker has claimed or settled.
             let is_same_attempt = |old: &TaskRow| {
                 let (old, new) = (old.history(), new.history());

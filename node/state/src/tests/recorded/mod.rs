@@ -50,6 +50,7 @@ const LOGS: [&[u8]; Level::FROZEN.0 as usize] = [
     include_bytes!("level-5.log"),
     include_bytes!("level-6.log"),
     include_bytes!("level-7.log"),
+    include_bytes!("level-8.log"),
 ];
 
 fn half_hash(state: &State) -> u64 {
@@ -94,9 +95,11 @@ fn recorded_logs_replay_to_the_same_hashes() {
 }
 
 #[test]
-fn the_log_of_level_7_covers_its_features() {
-    let log: Vec<Recorded> = postcard::from_bytes(LOGS[6]).expect("a recorded log");
-    assert_eq!(coverage::missing(&log), [""; 0]);
+fn recorded_logs_cover_the_features_of_their_levels() {
+    for (level, log) in (1..).map(Level).zip(LOGS) {
+        let log: Vec<Recorded> = postcard::from_bytes(log).expect("a recorded log");
+        assert_eq!(coverage::missing(&log, level), [""; 0], "level {level}");
+    }
 }
 
 /// The variable that names a file to record the newest level's log in, once, for its first release.
@@ -146,7 +149,7 @@ fn random_entries_leave_a_state_that_can_be_loaded() {
     }
     if let Ok(file) = std::env::var(RECORD) {
         let mut logs = (seed..seed + 20).map(|seed| play(seed, 3_000));
-        let log = logs.find(|log| coverage::missing(log).is_empty());
+        let log = logs.find(|log| coverage::missing(log, Level::LATEST).is_empty());
         let log = postcard::to_stdvec(&log.expect("a log that covers every feature"))
             .expect("plain values");
         std::fs::write(file, log).expect("the file can be written");

@@ -21,6 +21,8 @@ pub struct Player {
     numbers: u64,
     /// The leases issued so far, newest last.
     leases: Vec<(Name, TaskId, Token)>,
+    /// The steps of all workflows so far.
+    steps: Vec<(Name, TaskId)>,
     last_write: Option<Write>,
     made: u64,
     /// The namespace patterns that a takeover may name.
@@ -35,6 +37,7 @@ impl Player {
         Player {
             numbers: seed,
             leases: Vec::new(),
+            steps: Vec::new(),
             last_write: None,
             made: 0,
             movable: &[],
@@ -110,7 +113,8 @@ impl Player {
             3..5 => 100,
             5 => 121,
             6 => 129,
-            7.. => 165,
+            7 => 165,
+            8.. => 195,
         };
         match self.below(kinds) {
             0..2 => Command::Tick,
@@ -183,7 +187,23 @@ impl Player {
             132..134 => self.quotas(),
             134..140 => self.act_on_found(world),
             140..150 => self.claim(),
-            150.. => self.large_settle(world),
+            150..165 => self.large_settle(world),
+            165..177 => self.workflow(world),
+            177..188 => self.act_on_workflow(),
+            188..190 => {
+                let last_seq = world.state.tables().meta.last_seq;
+                Command::LosePayloads(self.some(3, |it| last_seq.saturating_sub(it.below(30))))
+            }
+            190.. => Command::ConfigureQueue(ConfigureQueue {
+                namespace: self.namespace(),
+                queue: self.queue(),
+                change: SettingsChange::Settings(Encoded(v1::QueueRules {
+                    group_starts_max: self.one_of(&[0, 1, 2, 40]),
+                    group_starts_per_ms: self.one_of(&[0, 7_000, 40_000]),
+                    keep_payloads: self.coin(),
+                    ..self.rules()
+                })),
+            }),
             115..121 => {
                 let extend = Extend {
                     lease: self.lease(),
@@ -192,6 +212,58 @@ impl Player {
                 Command::Report(extend, format!("step {}", self.below(9)))
             }
         }
+    }
+
+    /// A chain, a fan-in or a mix of both.
+    fn workflow(&mut self, world: &World) -> Command {
+        let (namespace, mut tasks) = (self.namespace(), Vec::<Creation>::new());
+        let (mut parent, count) = (String::new(), 2 + self.below(3));
+        for step in 0..count {
+            let id = format!("w{}-{step}", self.made);
+            let is_parent = step == 0 || step + 1 < count && self.coin();
+            tasks.push(Creation::new(v1::NewTask {
+                id: id.clone(),
+                parent: parent.clone(),
+                needs_success: is_parent && self.below(5) > 0,
+                unique_key: String::new(),
+                unique_running: false,
+                replace: false,
+                ..self.message(world)
+            }));
+            self.steps.push((namespace.clone(), super::id(&id)));
+            if is_parent {
+                parent = id;
+            }
+        }
+        Command::CreateTasks(CreateTasks {
+            namespace,
+            queue: self.queue(),
+            tasks,
+        })
+    }
+
+    /// Acts on one recent step, or on its whole workflow.
+    fn act_on_workflow(&mut self) -> Command {
+        let newer = self.below(30_usize);
+        let Some((namespace, id)) = self.steps.iter().nth_back(newer).cloned() else {
+            return Command::Tick;
+        };
+        let target = match self.coin() {
+            true => Target::Workflow(id),
+            false => Target::Ids(vec![id]),
+        };
+        let actions = [
+            Action::Run,
+            Action::Run,
+            Action::Cancel,
+            Action::Cancel,
+            Action::Delete,
+        ];
+        Command::Act(TaskAction {
+            namespace,
+            target,
+            action: self.one_of(&actions),
+        })
     }
 
     fn quotas(&mut self) -> Command {
