@@ -154,6 +154,12 @@ fn operations(old: &Status, new: &Status) -> Vec<Transition> {
     // An operation may end by being rolled back, so report the outcome instead of a success.
     let voters = list(new.membership.iter().flat_map(|known| &known.voters));
     let ended = before.and_then(name).map(|name| {
+        if let Some(blocked) = blocked_rollout(old, new) {
+            return normal(
+                "OperationPaused",
+                format!("{name} paused: {}", blocked.message),
+            );
+        }
         let message = match voters.is_empty() {
             true => format!("{name} ended"),
             false => format!("{name} ended; voters are {voters}"),
@@ -163,6 +169,17 @@ fn operations(old: &Status, new: &Status) -> Vec<Transition> {
     let started = now.and_then(name);
     let started = started.map(|name| normal("OperationStarted", format!("{name} started")));
     ended.into_iter().chain(started).collect()
+}
+
+/// A blocked rolling update ends its operation, so that a repair can run.
+fn blocked_rollout<'a>(old: &Status, new: &'a Status) -> Option<&'a Condition> {
+    let was_rollout = matches!(old.operation.as_ref()?.job, Job::Rollout(_));
+    let progressing = get(&new.conditions, ConditionType::Progressing)?;
+    let is_unfinished = matches!(
+        Reason::parse(&progressing.reason),
+        Some(Reason::RollingOut | Reason::WaitingForMembers)
+    );
+    (was_rollout && new.operation.is_none() && is_unfinished).then_some(progressing)
 }
 
 /// `None` for a bootstrap, which the Events `Initialize` and `Serving` report.

@@ -2,6 +2,7 @@
 
 use crds::cluster::VolumePolicy;
 use crds::conditions::{get, is_true};
+use crds::job::{Job, RolloutStep};
 use crds::{ConditionType, MemberId};
 use jiff::Timestamp;
 use operator::plan::plan;
@@ -322,6 +323,33 @@ fn events_tell_what_happened_and_warn_only_of_problems() {
             "SecretMissing!",
         ]
     );
+}
+
+#[test]
+fn a_blocked_rolling_update_is_reported_as_paused() {
+    let mut world = World::settled_with(3);
+    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
+    let is_at = |world: &World, member| {
+        let operation = world.status().operation;
+        operation.is_some_and(|it| it.job == Job::Rollout(RolloutStep::Rejoin(member)))
+    };
+    for turn in 0.. {
+        if is_at(&world, m(3)) {
+            break;
+        }
+        assert!(turn < 100, "the second member is never updated");
+        world.turn();
+        world.reconcile();
+    }
+    // The leader comes last, and cannot restart while an updated member lags.
+    world.raft.slow.insert(m(2));
+    let blocked = events(&mut world);
+    assert!(
+        blocked.contains("OperationPaused") && !blocked.contains("OperationEnded"),
+        "{blocked}"
+    );
+    world.raft.slow.clear();
+    assert!(events(&mut world).ends_with("OperationEnded"));
 }
 
 #[test]
