@@ -2,6 +2,7 @@
 
 use crate::progress::say;
 use anyhow::Result;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Mutex;
 
@@ -21,7 +22,7 @@ impl fmt::Display for Skipped {
 impl std::error::Error for Skipped {}
 
 /// A check, or a part of one, that did not run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Skip {
     /// The name that `--excuse` takes.
     pub name: String,
@@ -69,7 +70,7 @@ pub enum Verdict {
 pub struct Outcome {
     pub verdict: Verdict,
     pub unexcused: Vec<Skip>,
-    excused: Vec<Skip>,
+    pub excused: Vec<Skip>,
 }
 
 impl Outcome {

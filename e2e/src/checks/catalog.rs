@@ -62,6 +62,8 @@ pub enum Needs {
     Root,
     /// It runs only with `--all` or by name.
     Time,
+    /// It reads `README.md` or `docs/`, so a change to them voids its result.
+    Docs,
 }
 
 pub struct Check {
@@ -89,27 +91,27 @@ pub fn checks() -> Vec<Check> {
     checks! {
         Foreground {
             "fmt" [] "formatting of Rust and Go" => |_| fmt();
-            "imports" [] "import rules and file conventions" => |_| only("tidy");
-            "generated" [] "generated files are up to date" => |_| only("generated");
-            "test" [] "all tests that need no cluster" => test;
-            "python" [] "the Python package: lints, types, tests and docs" => |coverage| python::check(matches!(coverage, Coverage::All));
-            "outbox" [] "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
-            "go" [] "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
+            "imports" [Docs] "import rules and file conventions" => |_| only("tidy");
+            "generated" [Docs] "generated files are up to date" => |_| only("generated");
+            "test" [Docs] "all tests that need no cluster" => test;
+            "python" [Docs] "the Python package: lints, types, tests and docs" => |coverage| python::check(matches!(coverage, Coverage::All));
+            "outbox" [Docs] "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
+            "go" [Docs] "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
             "conformance" [] "the four clients against real members and a fault proxy" => |coverage| conformance::check(Coverage::seed(coverage));
-            "typescript" [] "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
+            "typescript" [Docs] "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
             "azure" [] "backups against the Azure Storage emulator" => |_| azure();
             "upgrade" [Time] "rolling updates under load, from each supported version" => |_| upgrade();
-            "manuals" [Time] "the examples of each supported version's manual still work" => |_| compat::check_manuals();
+            "manuals" [Time, Docs] "the examples of each supported version's manual still work" => |_| compat::check_manuals();
             "ipv6" [] "three members on the IPv6 loopback address" => |_| ipv6();
             "soak" [] "one minute of the soak test; with --all, planted failures too" => soak;
-            "charts" [] "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
-            "ui" [] "the web UI in a real browser" => |_| ui::check();
+            "charts" [Docs] "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
+            "ui" [Docs] "the web UI in a real browser" => |_| ui::check();
             "operator" [] "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
         }
         Background {
-            "clippy" [] "lints of all code" => |_| clippy();
+            "clippy" [Docs] "lints of all code" => |_| clippy();
             "workflow" [] "the GitHub workflows pass their lints and run every check" => |_| workflow();
-            "compat" [] "the protocol, clients, CRDs, charts, flags and metrics keep what each supported version had" => |_| compat::check();
+            "compat" [Docs] "the protocol, clients, CRDs, charts, flags and metrics keep what each supported version had" => |_| compat::check();
             "semver" [Time] "the Rust crates keep what each supported version had" => |_| compat::check_crates();
             "sim" [] "deterministic simulation: a sample of seeds; with --all, until every milestone is reached" => |coverage| sim::search(Coverage::seed(coverage));
         }
@@ -120,9 +122,9 @@ pub fn checks() -> Vec<Check> {
             "fuzz" [Time] "five minutes of coverage-guided fuzzing for each parser" => |_| fuzz();
             "images" [Root] "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
             "containerfile" [Root, Time] "both images, compiled in a container as by `docker build`" => |_| source_build::check();
-            "release" [Root, Time] "a release, pushed to a registry on loopback and pulled again" => |_| release();
-            "e2e" [Root] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
-            "ecosystem" [Root, Time] "the manual with real Argo CD, Flux, Velero, KEDA, cert-manager and Prometheus CRDs" => |_| ecosystem();
+            "release" [Root, Time, Docs] "a release, pushed to a registry on loopback and pulled again" => |_| release();
+            "e2e" [Root, Docs] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
+            "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, cert-manager and Prometheus CRDs" => |_| ecosystem();
         }
     }
 }

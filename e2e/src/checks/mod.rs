@@ -11,6 +11,7 @@ mod memory;
 mod nextest;
 pub mod operator;
 mod outbox;
+mod passed;
 mod python;
 mod sim;
 mod soak;

@@ -3,6 +3,7 @@
 use crate::build::baseline;
 use crate::checks::catalog::{Check, Coverage, Lane, Needs, checks};
 use crate::checks::cgroup_v2;
+use crate::checks::passed::Passed;
 use crate::process::in_background;
 use crate::skips::{self, Outcome, Policy, Skip, Skipped, Verdict};
 use anyhow::{Result, bail};
@@ -15,7 +16,8 @@ pub struct Selection {
     /// Checks to run [default: all]
     #[arg(value_parser = check_name)]
     pub checks: Vec<String>,
-    /// Run all e2e tests and all iterations of the randomized tests, as before a release. An unexcused skip fails
+    /// Run all e2e tests and all iterations of the randomized tests, as before a release. An unexcused skip fails.
+    /// Checks that have passed with the same files run only if they are named
     #[arg(long)]
     pub all: bool,
     /// Let --all pass if this machine cannot run the named check or part, such as volume-expansion. Repeatable
@@ -44,12 +46,41 @@ impl Selection {
             .then_some(Skipped("it runs with --all or by name"))
     }
 
-    async fn run_each(&self, checks: Vec<&Check>, coverage: &Coverage) -> Vec<Finished> {
+    fn policy(&self) -> Policy<'_> {
+        match self.all {
+            true => Policy::DenyExcept(&self.excuse),
+            false => Policy::Allow,
+        }
+    }
+
+    async fn run_each(&self, checks: Vec<&Check>, coverage: &Coverage) -> Result<Vec<Finished>> {
         let mut finished = Vec::new();
         for check in checks {
-            finished.push(self.run(check, coverage).await);
+            finished.push(match self.all {
+                true => self.resume(check, coverage).await?,
+                false => self.run(check, coverage).await,
+            });
         }
-        finished
+        Ok(finished)
+    }
+
+    async fn resume(&self, check: &Check, coverage: &Coverage) -> Result<Finished> {
+        let passed = Passed::of(check).await?;
+        let earlier = passed.earlier().filter(|_| self.checks.is_empty());
+        let earlier = earlier.map(|parts| Outcome::of(check.name, &Ok(()), parts, self.policy()));
+        if let Some(outcome) = earlier.filter(|it| it.verdict != Verdict::Failed) {
+            return Ok(Finished {
+                name: check.name,
+                took: None,
+                outcome,
+            });
+        }
+        passed.forget()?;
+        let finished = self.run(check, coverage).await;
+        if let Verdict::Passed | Verdict::PartlySkipped = finished.outcome.verdict {
+            passed.record(finished.outcome.excused.clone()).await?;
+        }
+        Ok(finished)
     }
 
     async fn run(&self, check: &Check, coverage: &Coverage) -> Finished {
@@ -59,15 +90,11 @@ impl Selection {
             Some(reason) => Err(reason.into()),
             None => (check.run)(coverage.clone()).await,
         };
-        let policy = match self.all {
-            true => Policy::DenyExcept(&self.excuse),
-            false => Policy::Allow,
-        };
         let parts = match check.lane {
             Lane::Background => Vec::new(),
             Lane::Foreground | Lane::Alone => skips::take(),
         };
-        let outcome = Outcome::of(check.name, &result, parts, policy);
+        let outcome = Outcome::of(check.name, &result, parts, self.policy());
         match result {
             Err(reason) if reason.is::<Skipped>() => eprintln!("{} skipped: {reason}", check.name),
             Err(error) => eprintln!("{} failed: {error:#}", check.name),
@@ -83,7 +110,7 @@ impl Selection {
         }
         Finished {
             name: check.name,
-            took: start.elapsed(),
+            took: Some(start.elapsed()),
             outcome,
         }
     }
@@ -91,7 +118,8 @@ impl Selection {
 
 struct Finished {
     name: &'static str,
-    took: Duration,
+    /// `None` if it passed in an earlier run.
+    took: Option<Duration>,
     outcome: Outcome,
 }
 
@@ -128,10 +156,11 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     let in_lane = |lane| Vec::from_iter(chosen.clone().filter(|check| check.lane == lane));
     let run = |lane| selection.run_each(in_lane(lane), &coverage);
     let (foreground, background) = match in_lane(Lane::Foreground).is_empty() {
-        true => (Vec::new(), run(Lane::Background).await),
+        true => (Ok(Vec::new()), run(Lane::Background).await),
         false => tokio::join!(run(Lane::Foreground), in_background(run(Lane::Background))),
     };
-    let alone = run(Lane::Alone).await;
+    let (foreground, background) = (foreground?, background?);
+    let alone = run(Lane::Alone).await?;
 
     let finished = Vec::from_iter(foreground.into_iter().chain(background).chain(alone));
     for Finished {
@@ -140,7 +169,8 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         outcome,
     } in &finished
     {
-        println!("{name:<13} {:>7.1} s  {outcome}", took.as_secs_f64());
+        let took = took.map_or("earlier".into(), |it| format!("{:.1} s", it.as_secs_f64()));
+        println!("{name:<13} {took:>9}  {outcome}");
     }
     let count = |wanted| {
         finished
