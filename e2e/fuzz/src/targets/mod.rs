@@ -3,6 +3,7 @@
 mod call_stream;
 mod checkpoint;
 mod cron;
+mod error_text;
 mod json;
 mod log_frame;
 mod page_token;
@@ -27,6 +28,7 @@ macro_rules! targets {
 
 pub static TARGETS: &[Target] = targets! {
     log_frame snapshot checkpoint payload_file segment peer_frame call_stream json page_token cron
+    error_text
 };
 
 /// Compares the second encoding with the first, because the input need not be canonical.

@@ -33,9 +33,12 @@ enum Scenario {
     Pause,
     Limits,
     FollowUp,
+    Workflow,
+    GroupRateLimit,
+    Search,
 }
 
-const SCENARIOS: [Scenario; 10] = [
+const SCENARIOS: [Scenario; 13] = [
     Scenario::RetryAndRedrive,
     Scenario::Progress,
     Scenario::LeaseExpiration,
@@ -46,6 +49,9 @@ const SCENARIOS: [Scenario; 10] = [
     Scenario::Pause,
     Scenario::Limits,
     Scenario::FollowUp,
+    Scenario::Workflow,
+    Scenario::GroupRateLimit,
+    Scenario::Search,
 ];
 
 pub async fn run(workload: Workload<'_>) -> Result<()> {
@@ -63,6 +69,9 @@ pub async fn run(workload: Workload<'_>) -> Result<()> {
                 Scenario::Pause => pause(queue).await,
                 Scenario::Limits => limits(queue).await,
                 Scenario::FollowUp => follow_up(queue).await,
+                Scenario::Workflow => workflow(queue).await,
+                Scenario::GroupRateLimit => group_rate_limit(queue).await,
+                Scenario::Search => search(queue).await,
             };
             ended.with_context(|| format!("{scenario:?}"))?;
             workload.journal.count(Counter::Scenarios, 1);
@@ -229,6 +238,91 @@ async fn dependencies(queue: &Queue<'_>) -> Result<()> {
     };
     let completed = queue.work_until(&parent.id, TaskState::Completed, fan_in);
     completed.await.map(drop)
+}
+
+/// The first step fails for good, which stops the last one until the workflow is retried.
+async fn workflow(queue: &Queue<'_>) -> Result<()> {
+    let last = v1::NewTask {
+        needs_success: true,
+        ..new_task()
+    };
+    let first = v1::NewTask {
+        parent: last.id.clone(),
+        ..new_task()
+    };
+    let creates = [&last, &first].map(|task| create_effect(queue, task));
+    let written = queue.store.call(transaction(creates)).await?;
+    ensure!(written.done, "not committed: {written:?}");
+    let discard = async |task: v1::Task, lease: v1::Lease| {
+        ensure!(task.id == first.id, "a step ran after a failure: {task:?}");
+        let request = v1::FailRequest {
+            lease: Some(lease),
+            error: "planned failure".into(),
+            discard: true,
+            ..Default::default()
+        };
+        unless_lease_lost(queue.store.call(request).await).map(drop)
+    };
+    queue
+        .work_until(&last.id, TaskState::Cancelled, discard)
+        .await?;
+    let retry = v1::ActRequest {
+        namespace: NAMESPACE.into(),
+        action: v1::Action::Run.into(),
+        workflow: first.id,
+        ..Default::default()
+    };
+    queue.store.call(retry).await?;
+    complete(queue, &last.id).await.map(drop)
+}
+
+/// The window outlasts the scenario, so only one task of the group ever starts.
+async fn group_rate_limit(queue: &Queue<'_>) -> Result<()> {
+    let settings = v1::QueueRules {
+        group_starts_max: 1,
+        group_starts_per_ms: 3_600_000,
+        crashes_max: 1_000,
+        ..Default::default()
+    };
+    queue.set(settings).await?;
+    for _ in 0..3 {
+        let task = v1::NewTask {
+            group: "tenant".into(),
+            ..new_task()
+        };
+        queue.create(&task).await?;
+    }
+    let ungrouped = queue.create(&new_task()).await?.id;
+    complete(queue, &ungrouped).await?;
+    let completed = queue.stats().await?.completed_total;
+    ensure!(completed <= 2, "{completed} tasks have completed");
+    Ok(())
+}
+
+/// Finds a task by its payload.
+async fn search(queue: &Queue<'_>) -> Result<()> {
+    let wanted = v1::NewTask {
+        payload: r#"{"to": "Needle"}"#.into(),
+        ..new_task()
+    };
+    for task in [&new_task(), &wanted] {
+        queue.create(task).await?;
+    }
+    let request = v1::ActRequest {
+        namespace: NAMESPACE.into(),
+        action: v1::Action::Cancel.into(),
+        filter: Some(v1::Filter {
+            queue: queue.name.clone(),
+            payload_contains: "needle".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    while queue.store.call(request.clone()).await?.more {}
+    let (found, stats) = (queue.get(&wanted.id).await?, queue.stats().await?);
+    let is_exact = found.state() == TaskState::Cancelled && stats.available == 1;
+    ensure!(is_exact, "the wrong tasks were cancelled: {stats:?}");
+    Ok(())
 }
 
 fn create_effect(queue: &Queue<'_>, task: &v1::NewTask) -> Effect {

@@ -378,7 +378,7 @@ async fn overload_is_retried_but_a_full_disk_is_not() {
 /// Otherwise the caller would create the task again under a new id.
 #[tokio::test]
 async fn an_unknown_outcome_is_not_masked_by_a_later_error() {
-    let lost = vec![Some(Status::unknown("the connection was lost"))];
+    let lost = [Some(Status::unknown("the connection was lost"))];
     let no_leader = |times| vec![Some(rejection(Code::Unavailable, "NO_LEADER")); times];
     let later = [no_leader(3), vec![Some(full("DISK_HIGH_WATER"))]].concat();
     for (first, reason) in [(&lost[..], "OUTCOME_UNKNOWN"), (&[], "DISK_HIGH_WATER")] {
@@ -387,11 +387,24 @@ async fn an_unknown_outcome_is_not_masked_by_a_later_error() {
         let error = client.create(create()).await.unwrap_err();
         assert_eq!(error.reason(), reason, "{error}");
     }
+}
 
-    let member = member([lost, no_leader(100)].concat(), Vec::new()).await;
-    let client = client(&[&member.address]).with_deadline(Duration::from_millis(200));
-    let error = client.create(create()).await.unwrap_err();
-    assert_eq!(error.reason(), "OUTCOME_UNKNOWN", "{error}");
+/// The clock stands still, so the deadline cannot cut an attempt short, which would make its outcome unknown.
+#[tokio::test(start_paused = true)]
+async fn a_call_that_ends_at_its_deadline_keeps_a_known_outcome() {
+    // A blocking task keeps tokio from advancing the clock.
+    let (_clock, stopped) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || stopped.recv());
+    let no_leader = Some(rejection(Code::Unavailable, "NO_LEADER"));
+    let lost = Some(Status::unknown("the connection was lost"));
+    for (first, reason) in [(&no_leader, "NO_LEADER"), (&lost, "OUTCOME_UNKNOWN")] {
+        let responses = [vec![first.clone()], vec![no_leader.clone(); 100]].concat();
+        let member = member(responses, Vec::new()).await;
+        // The first backoff would pass this deadline.
+        let client = client(&[&member.address]).with_deadline(Duration::from_millis(2));
+        let error = client.create(create()).await.unwrap_err();
+        assert_eq!(error.reason(), reason, "{error}");
+    }
 }
 
 /// The listener acts like a Service: clients stay connected to a member that was fenced after they had

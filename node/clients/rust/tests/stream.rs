@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message;
@@ -25,7 +26,7 @@ enum Behaviour {
     Responds(usize),
     /// Responds to each call with a leader hint.
     Follows,
-    Rejects(Code, &'static str),
+    Rejects,
     /// Receives one call, and ends the stream gracefully.
     ShutsDown,
     /// Receives one call, and fails the stream.
@@ -73,10 +74,10 @@ async fn serve(
                     responses.send(Ok(answer)).await.unwrap();
                 }
             }
-            Behaviour::Rejects(code, reason) => {
+            Behaviour::Rejects => {
                 let details =
-                    ErrorDetails::with_error_info(reason, "taskstore.dev", HashMap::new());
-                let rejection = Status::with_error_details(code, "rejected", details);
+                    ErrorDetails::with_error_info("NO_LEADER", "taskstore.dev", HashMap::new());
+                let rejection = Status::with_error_details(Code::Unavailable, "rejected", details);
                 let answer = CallAnswer {
                     number: waiting.remove(0).number,
                     error: rejection.details().to_vec().into(),
@@ -187,8 +188,7 @@ async fn concurrent_calls_share_a_stream_and_get_their_own_responses() {
 
 #[tokio::test]
 async fn an_unfinished_call_fails_over_to_another_member() {
-    let no_leader = Behaviour::Rejects(Code::Unavailable, "NO_LEADER");
-    for behaviour in [Behaviour::ShutsDown, Behaviour::Fails, no_leader] {
+    for behaviour in [Behaviour::ShutsDown, Behaviour::Fails, Behaviour::Rejects] {
         let (mut leaving, mut staying) = (
             member(behaviour).await,
             member(Behaviour::Responds(1)).await,
@@ -235,14 +235,17 @@ async fn a_leader_of_another_store_gets_no_calls() {
     assert!(other.received.try_recv().is_err());
 }
 
-#[tokio::test]
+/// The clock stands still, so the deadline cannot cut an attempt short, which would also make its outcome unknown.
+#[tokio::test(start_paused = true)]
 async fn only_a_failed_stream_makes_the_outcome_unknown() {
-    // A final error ends the call. A deadline could expire during an attempt, which also makes the outcome unknown.
-    let full = Behaviour::Rejects(Code::ResourceExhausted, "DISK_HIGH_WATER");
-    let rejects = member(full).await;
+    // A blocking task keeps tokio from advancing the clock.
+    let (_clock, stopped) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || stopped.recv());
+    let rejects = member(Behaviour::Rejects).await;
     for (behaviour, is_unknown) in [(Behaviour::ShutsDown, false), (Behaviour::Fails, true)] {
         let member = member(behaviour).await;
-        let client = client(&[&member, &rejects]);
+        // The first backoff would pass this deadline.
+        let client = client(&[&member, &rejects]).with_deadline(Duration::from_millis(2));
         let error = client.create(create("a")).await.unwrap_err();
         assert_eq!(error.reason() == "OUTCOME_UNKNOWN", is_unknown, "{error}");
     }

@@ -55,6 +55,12 @@ impl Fingerprint {
         })
     }
 
+    /// The group of one error on its own, and its pattern.
+    pub fn of_error(error: &str) -> (Fingerprint, String) {
+        let mut template = Template::default();
+        (template.read(error).fingerprint(0), template.pattern(0))
+    }
+
     pub fn matches(self, error: &str) -> bool {
         thread_local!(static TEMPLATE: RefCell<Template> = RefCell::default());
         TEMPLATE
