@@ -1,10 +1,10 @@
 //! Compares the create latency of one member and one Redis server, at a fixed rate.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use load::arrivals::{self, PRODUCERS, Phase, Server};
+use load::arrivals::{self, PRODUCERS, Phase, Phases, Server};
 use load::backlog::CLIENTS;
 use load::clients::{Client, Step};
 use redis::aio::MultiplexedConnection;
@@ -17,15 +17,19 @@ use super::baseline::WAITING;
 use super::servers::{Servers, Transport};
 
 pub async fn compare(binaries: &[PathBuf], options: &Options) -> Result<()> {
+    let (wanted, scenario) = match options.growth_only {
+        true => (Phases::GrowthOnly, "growth"),
+        false => (Phases::All, "arrivals"),
+    };
     println!("phase     p50 ms  p99 ms  written/byte");
     for _ in 0..options.rounds {
         let mut redis = Servers::start(&options.dir, 0, Transport::Plain).await?;
         let time = Duration::from_secs(options.seconds);
-        let phases = arrivals::measure(&mut redis, time, &options.dir).await?;
+        let phases = arrivals::measure(&mut redis, wanted, time, &options.dir).await?;
         drop(redis);
         print("Redis", &phases);
         for binary in binaries {
-            let phases = taskstore(binary, options).await?;
+            let Report { phases } = one_member(binary, scenario, options).await?;
             print(&binary.display().to_string(), &phases);
         }
     }
@@ -43,14 +47,9 @@ fn print(name: &str, phases: &[Phase]) {
     }
 }
 
-async fn taskstore(binary: &Path, options: &Options) -> Result<Vec<Phase>> {
-    #[derive(Deserialize)]
-    struct Report {
-        phases: Vec<Phase>,
-    }
-    Ok(one_member::<Report>(binary, "arrivals", options)
-        .await?
-        .phases)
+#[derive(Deserialize)]
+struct Report {
+    phases: Vec<Phase>,
 }
 
 impl Server for Servers {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 const HOST: &str = "127.0.0.1";
 /// A replica may have to copy gigabytes.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How clients and replicas connect.

@@ -111,6 +111,8 @@ pub enum Scenario {
     Split,
     /// Latency of 1,000 creates of 16 KiB a second, while a backlog grows, drains, is backed up and goes to a new member.
     Arrivals,
+    /// The first phase of `arrivals`.
+    Growth,
 }
 
 impl Scenario {
@@ -129,6 +131,7 @@ impl Scenario {
                 | Scenario::Standby
                 | Scenario::Split
                 | Scenario::Arrivals
+                | Scenario::Growth
         )
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use cluster::Cluster;
 use hdrhistogram::Histogram;
+use load::arrivals::Phases;
 use load::clients::Measured;
 use taskstore_api::Endpoints;
 use uuid::Uuid;
@@ -116,7 +117,8 @@ impl Runner {
             Scenario::Backup => self.backup().await,
             Scenario::Standby => self.standby().await,
             Scenario::Split => self.split().await,
-            Scenario::Arrivals => self.arrivals().await,
+            Scenario::Arrivals => self.arrivals(Phases::All).await,
+            Scenario::Growth => self.arrivals(Phases::GrowthOnly).await,
         }
     }
 

@@ -81,7 +81,7 @@ pub(crate) fn note_log_sync(bytes: usize, took: Duration) {
     with_pacer(|pacer| pacer.note_log_sync(bytes, took, Instant::now()));
 }
 
-/// Blocks until the rate allows these bytes. It must not run on an async thread, or under a lock.
+/// Blocks until the rate allows these bytes. It must not run on an async thread, or under a lock that clients need.
 pub(crate) fn pace(bytes: usize) {
     let charge = |bytes| with_pacer(|pacer| pacer.charge(bytes, Instant::now()));
     // The log may pay off the debt sooner. Debts of later callers do not prolong the wait.

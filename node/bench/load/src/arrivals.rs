@@ -41,13 +41,27 @@ pub struct Phase {
     pub slowest_of_each_second_ms: Vec<u64>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phases {
+    All,
+    GrowthOnly,
+}
+
 /// The backlog grows for `time` and drains for as long. `dir` is on the server's disk.
-pub async fn measure(server: &mut impl Server, time: Duration, dir: &Path) -> Result<Vec<Phase>> {
+pub async fn measure(
+    server: &mut impl Server,
+    phases: Phases,
+    time: Duration,
+    dir: &Path,
+) -> Result<Vec<Phase>> {
     let wait = async || {
         sleep(time).await;
         Ok(())
     };
     let grow = phase("grow", server.producers().await?, dir, wait()).await?;
+    if phases == Phases::GrowthOnly {
+        return Ok(vec![grow]);
+    }
     let workers = server.workers().await?;
     let drain = async {
         let interval = Duration::from_secs(BATCH as u64) / DRAINED_PER_SECOND;

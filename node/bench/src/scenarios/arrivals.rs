@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cluster::{Bucket, Cluster, member_id};
-use load::arrivals::{self, PRODUCERS, Server};
+use load::arrivals::{self, PRODUCERS, Phases, Server};
 use load::backlog::{BATCH, CLIENTS, PAYLOAD_BYTES};
 use load::clients::Client;
 
@@ -13,7 +13,7 @@ use crate::report::Report;
 use crate::workload::{Kind, Workload};
 
 impl Runner {
-    pub(super) async fn arrivals(&mut self) -> Result<()> {
+    pub(super) async fn arrivals(&mut self, phases: Phases) -> Result<()> {
         let mut creates = self.load(Kind::Create, PRODUCERS, 1).await?;
         creates.payload_bytes = PAYLOAD_BYTES;
         let dir = self.dir().to_owned();
@@ -27,7 +27,7 @@ impl Runner {
             bucket,
         };
         let time = Duration::from_secs(self.options.seconds);
-        let phases = arrivals::measure(&mut server, time, &dir).await?;
+        let phases = arrivals::measure(&mut server, phases, time, &dir).await?;
         let mut report = Report::new("arrivals", self.print);
         report.add("phases", phases);
         report.print_metrics(self.options.json);
