@@ -54,7 +54,7 @@ struct Options {
     /// Compare their create latency instead, while a backlog grows, drains, is backed up and goes to a new follower.
     #[arg(long, conflicts_with_all = ["rbac", "batch", "clients", "payload_bytes", "pipeline", "backlog"])]
     arrivals: bool,
-    /// Stop after the backlog has grown. On a slow disk that it shares with its primary, a Redis replica never catches up.
+    /// Stop after the backlog has grown. On a slow disk that it shares with its primary, a Redis replica may not catch up.
     #[arg(long, requires = "arrivals")]
     growth_only: bool,
     /// Pipeline each complete with the next claim in both systems, as workers do.

@@ -196,7 +196,7 @@ pub fn open_shared(path: &Path) -> io::Result<File> {
 
 /// Freeing 64 MiB at once blocks the log's sync for 30 ms, on a volume that discards freed blocks.
 const FREE_BYTES: u64 = limits::scaled(4 << 20) as u64;
-/// Freeing takes about as long as writing a sixteenth.
+/// What a step counts against the rate limit: a pause of at most 8 ms, in which the log can sync.
 const FREE_COST_BYTES: usize = FREE_BYTES as usize / 16;
 
 /// Removes a file, and frees its space in paced steps unless it has another name or a reader.
