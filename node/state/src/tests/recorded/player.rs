@@ -189,7 +189,7 @@ impl Player {
             140..150 => self.claim(),
             150..165 => self.large_settle(world),
             165..177 => self.workflow(world),
-            177..188 => self.act_on_workflow(),
+            177..188 => self.act_on_workflow(world),
             188..190 => {
                 let last_seq = world.state.tables().meta.last_seq;
                 Command::LosePayloads(self.some(3, |it| last_seq.saturating_sub(it.below(30))))
@@ -242,9 +242,12 @@ impl Player {
         })
     }
 
-    /// Acts on one recent step, or on its whole workflow.
-    fn act_on_workflow(&mut self) -> Command {
-        let newer = self.below(30_usize);
+    /// Acts on one step, or on its whole workflow.
+    fn act_on_workflow(&mut self, world: &World) -> Command {
+        // Most workflows are rejected or soon deleted.
+        self.steps
+            .retain(|(namespace, id)| world.state.get(namespace, id).is_some());
+        let newer = self.below(self.steps.len().max(1));
         let Some((namespace, id)) = self.steps.iter().nth_back(newer).cloned() else {
             return Command::Tick;
         };
