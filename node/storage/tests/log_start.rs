@@ -4,6 +4,7 @@
 #[path = "support/started.rs"]
 mod start;
 
+use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -15,7 +16,8 @@ use start::start;
 use taskstore_storage::codec::log_id;
 use taskstore_storage::identity::{Identity, StoreDir, Volume};
 use taskstore_storage::log::disk::SystemDisk;
-use taskstore_storage::log::{FatalHook, Geometry, LogHooks};
+use taskstore_storage::log::recovery::recover;
+use taskstore_storage::log::{FatalHook, Geometry, LogHooks, segment};
 use taskstore_storage::log_store::{LogOptions, LogStore};
 use taskstore_storage::start::{
     Base, FoundOnDisk, SnapshotFacts, StartError, StartOptions, Started,
@@ -402,5 +404,39 @@ async fn limited_reads_stop_at_the_cap_but_give_at_least_one_entry() {
         }
         assert_eq!(counts, [1, 1, 2, 1], "from files: {from_files}");
         assert_eq!(member.log.try_get_log_entries(0..4).await.unwrap().len(), 4);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_segment_is_zeroed_for_small_frames_but_not_for_large_ones() {
+    const SEGMENT_BYTES: u64 = 4 << 20;
+    let geometry = Geometry {
+        segment_bytes: SEGMENT_BYTES as u32,
+        segments: 8,
+    };
+    for (entry_bytes, expected) in [(8 << 10, 0), (128 << 10, 1)] {
+        let directory = TempDir::new().unwrap();
+        segment::format(directory.path(), geometry, segment::Space::All).unwrap();
+        let recovered = recover(directory.path(), geometry, 1, SystemDisk).unwrap();
+        let mut hooks = LogHooks::only_fatal(panics());
+        hooks.allows_stale_sectors = Box::new(|| true);
+        let mut log = LogStore::start(recovered, LogOptions::default(), hooks).unwrap();
+        let second = directory.path().join("segment-0001");
+        let second = std::fs::File::options().read(true).write(true).open(second);
+        let second = second.unwrap();
+        second.write_all_at(&[1], SEGMENT_BYTES - 1).unwrap();
+
+        for index in 0..=SEGMENT_BYTES / entry_bytes {
+            let entry = Entry {
+                log_id: log_id(1, index),
+                payload: EntryPayload::Normal(EntryBytes(vec![7; entry_bytes as usize].into())),
+            };
+            let (done, on_disk) = TypeConfig::oneshot();
+            log.append([entry], IOFlushed::signal(done)).await.unwrap();
+            on_disk.await.unwrap().unwrap();
+        }
+        let mut last = [0];
+        second.read_exact_at(&mut last, SEGMENT_BYTES - 1).unwrap();
+        assert_eq!(last, [expected], "entries of {entry_bytes} bytes");
     }
 }
