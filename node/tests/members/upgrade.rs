@@ -8,14 +8,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
+use storage::log::Geometry;
 use storage::version::feature_level_known;
 use taskstore_api::v1;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
-use crate::support::{Cluster, SMALL_LOG, TASKSTORE, TIMEOUT, create_with, get, totals};
+use crate::support::{Cluster, TASKSTORE, TIMEOUT, claim, create_with, get, totals};
 
+/// The load must take longer to fill this log than a follower takes to install a snapshot. Otherwise the follower needs
+/// one snapshot after another.
+const LOG: Geometry = Geometry {
+    segment_bytes: 1 << 20,
+    segments: 8,
+};
 const PAYLOAD_BYTES: usize = 2_000;
+const LARGE_PAYLOAD_BYTES: usize = 64 << 10;
 const PACE: Pace = Pace {
     producer_rest: Duration::ZERO,
     worker_rest: Duration::ZERO,
@@ -67,12 +75,12 @@ impl Upgrade {
             completed: 0,
             waiting: Vec::new(),
         };
-        upgrade.under_load(async |_, _| {}).await;
+        upgrade.under_load(async |_| {}).await;
         upgrade
     }
 
     /// After the step, each member takes a snapshot and leads. Then the load ends, so that their states can be compared.
-    async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster, &mut Work)) {
+    async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster)) {
         let cluster = &mut self.cluster;
         let id = format!("waiting-{}", self.waiting.len());
         let create = v1::CreateRequest {
@@ -84,7 +92,7 @@ impl Upgrade {
 
         let mut work = Work::start(Arc::new(Mixed), PACE, queues(cluster), queues(cluster));
         advance(cluster, &mut work, 10).await;
-        step(cluster, &mut work).await;
+        step(cluster).await;
         for index in 0..3 {
             cluster.snapshot(index).await.unwrap();
             cluster.make_leader(index).await;
@@ -111,35 +119,35 @@ impl Upgrade {
         cluster.until_true("equal state hashes", agree).await;
     }
 
-    /// The member stays down until `missed` more tasks are completed.
-    async fn restart(&mut self, index: usize, binary: &str, missed: usize) {
+    /// The member stays down until the others have appended `missed_bytes` to their logs.
+    async fn restart(&mut self, index: usize, binary: &str, missed_bytes: usize) {
         println!(
-            "restarting member {} with {binary}, {missed} tasks later",
+            "restarting member {} with {binary}, {missed_bytes} bytes later",
             index + 1
         );
-        self.under_load(async |cluster, work| {
+        self.under_load(async |cluster| {
             cluster.terminate(index);
             assert!(cluster.exit(index, TIMEOUT).await.success());
-            advance(cluster, work, missed).await;
+            append_to_log(cluster, missed_bytes).await;
             cluster.start_binary(index, binary);
             cluster.until_ready(index).await;
         })
         .await;
     }
 
-    /// Each member starts from its own files, and then misses more than a `SMALL_LOG` holds. So the others reuse
-    /// every segment, and must send it a snapshot.
+    /// Each member starts from its own files, and then misses more than `LOG` holds. So the others reuse every
+    /// segment, and must send it a snapshot.
     async fn roll(&mut self, binary: &str, expected_level: u32) {
-        let log_tasks = SMALL_LOG.budget_bytes() as usize / PAYLOAD_BYTES;
         for index in 0..3 {
             self.restart(index, binary, 0).await;
-            self.restart(index, binary, log_tasks + PACE.backlog).await;
+            self.restart(index, binary, LOG.budget_bytes() as usize)
+                .await;
             assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
         }
     }
 
     async fn finalize(&mut self) {
-        self.under_load(async |cluster, _| {
+        self.under_load(async |cluster| {
             let (leader, level) = (cluster.leader().await, feature_level_known().0);
             let before = until_peers_support(cluster, leader, level).await;
             assert!(before.feature_level < level, "the level has already risen");
@@ -158,6 +166,23 @@ fn queues(cluster: &Cluster) -> Vec<Queue> {
         name: "mail".into(),
     };
     (0..3).map(queue).collect()
+}
+
+/// Creates and completes large tasks in a queue of their own.
+async fn append_to_log(cluster: &Cluster, bytes: usize) {
+    let queue = Queue {
+        name: "large".into(),
+        ..queues(cluster).remove(0)
+    };
+    for _ in 0..bytes.div_ceil(LARGE_PAYLOAD_BYTES) {
+        let task = v1::NewTask {
+            payload: vec![1; LARGE_PAYLOAD_BYTES].into(),
+            ..Default::default()
+        };
+        queue.create(vec![task]).await.unwrap();
+        let claimed = queue.claim(claim(0)).await.unwrap();
+        queue.complete(claimed, |_| Bytes::new()).await.unwrap();
+    }
 }
 
 async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
@@ -184,7 +209,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
 /// Holds the level of the earlier binary, goes back to that binary, upgrades again and finalizes.
 async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
     let earlier = std::env::var(variable).unwrap();
-    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
+    let mut upgrade = Upgrade::start(Cluster::with_logs(LOG, &earlier, 3).await).await;
     for binary in [TASKSTORE, &earlier, TASKSTORE] {
         upgrade.roll(binary, level).await;
     }
