@@ -796,7 +796,9 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ApplyNamespaceResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("apply_namespace is not implemented"))
+        }
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         async fn set_takeover(

@@ -11,20 +11,22 @@ use crate::{limits, schema};
 /// Client methods that are written by hand in `client.rs`, because they generate an id first.
 const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
-/// Service methods that the first release lacks. They have a default body, so that older implementations compile.
-const ADDED: [&str; 12] = [
-    "check_leases",
-    "count",
-    "delete_namespace",
-    "find_predecessors",
-    "get_workflow",
-    "list_workers",
-    "list_failures",
-    "list_namespaces",
-    "promote",
-    "set_quotas",
-    "set_takeover",
-    "ship_log_at_stop",
+/// The service methods of the first release. All others get a default body, so that older implementations compile.
+const REQUIRED: [(&str, &str); 6] = [
+    (
+        "Admin",
+        "WatchStatus Format Initialize ChangeMembership ReserveMembers TransferLeader SetFenced RaiseFeatureLevel \
+         Snapshot Backup CheckDestination ShipLog PruneBackups SetAccess",
+    ),
+    ("Calls", "Make"),
+    ("Queues", "Get Set Pause Resume Delete"),
+    ("Records", "Get List Write Changes"),
+    ("Schedules", "Get Set Delete Run List"),
+    (
+        "Tasks",
+        "Create CreateBatch Claim Extend Complete Fail Release SettleBatch Run Cancel Delete Act Get List QueueStats \
+         ListQueues ListMembers",
+    ),
 ];
 
 /// Returns `taskstore_proto::v1`.
@@ -57,15 +59,26 @@ pub fn stubs(pool: &DescriptorPool) -> io::Result<String> {
         .extern_path(".taskstore.v1", "crate::v1")
         .codec_path("crate::codec::BoundedCodec");
     let stubs = compile(pool, builder, Config::new())?;
-    let stubs = ADDED.into_iter().fold(stubs, with_default_body);
+    let services = pool.services();
+    let methods = services.flat_map(|service| Vec::from_iter(service.methods()));
+    let added = methods.filter(|method| !is_required(method));
+    let stubs = added.fold(stubs, with_default_body);
     Ok(format!("pub use taskstore_proto::v1::*;\n\n{stubs}"))
 }
 
+fn is_required(method: &MethodDescriptor) -> bool {
+    REQUIRED.iter().any(|(service, methods)| {
+        *service == method.parent_service().name()
+            && methods.split(' ').any(|name| name == method.name())
+    })
+}
+
 /// tonic's own default bodies would change the types of streaming methods.
-fn with_default_body(mut stubs: String, method: &str) -> String {
-    let start = stubs.find(&format!("\n        async fn {method}("));
-    let start = start.unwrap_or_else(|| panic!("no service has the method {method}"));
-    let end = start + stubs[start..].find(';').expect("a signature ends");
+fn with_default_body(mut stubs: String, method: MethodDescriptor) -> String {
+    let (service, method) = (method.parent_service(), method.name().to_snake_case());
+    let find = |from: usize, text: &str| from + stubs[from..].find(text).expect(text);
+    let start = find(0, &format!("pub trait {}:", service.name()));
+    let end = find(find(start, &format!("async fn {method}(")), ";");
     let body = format!(
         " {{\n            Err(tonic::Status::unimplemented(\"{method} is not implemented\"))\n        }}"
     );
