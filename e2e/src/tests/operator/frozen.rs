@@ -54,11 +54,11 @@ pub async fn operator(test: TestContext) -> Result<()> {
         "the frozen operator wrote:\n{}",
         changes.join("\n")
     );
-    let after = store.get().await?;
+    // The audit log lacks the requests to members. The rest of the status changes while removed members are cleaned up.
+    let [before, after] = [before, store.get().await?].map(|it| it.status?.membership);
     ensure!(
-        after.metadata.resource_version == before.metadata.resource_version,
-        "the store has changed: {:?}",
-        after.status
+        after == before,
+        "the membership has changed from {before:?} to {after:?}"
     );
     ensure!(
         self::restarts(&pods.get(first.pod()).await?) == restarts,
