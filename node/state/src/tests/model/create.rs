@@ -54,7 +54,15 @@ impl Model {
     ) -> Result<T, Reason> {
         let mut changed = self.clone();
         let result = change(&mut changed)?;
-        let (before, after) = (self.length(queue.as_str()), changed.length(queue.as_str()));
+        let (before, mut after) = (self.length(queue.as_str()), changed.length(queue.as_str()));
+        // Steps that stop as a consequence make no room for this change.
+        for step in changed.tasks.iter().filter(|task| task.is_stopped) {
+            if step.queue == queue.as_str()
+                && self.count(|task| task.seq == step.seq && task.is_unfinished()) > 0
+            {
+                after = (after.0 + 1, after.1 + step.bytes);
+            }
+        }
         let settings = self.queue(queue.as_str()).settings;
         let exceeds = |before, after, limit| limit != 0 && after > before && after > limit;
         if exceeds(before.1, after.1, settings.max_bytes) {

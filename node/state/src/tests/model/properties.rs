@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
+use taskstore_proto::v1;
 
 use super::history::{
     QUEUES, Step, featured_step, has_claimed, plain_step, settings, takeover_step,
@@ -14,7 +15,7 @@ use super::{Model, Takeover, Task};
 use crate::State;
 use crate::commands::{Command, Entry};
 use crate::model::{Level, Limits, LogPosition, TaskState};
-use crate::testing::{World, name, reload};
+use crate::testing::{World, create_of, creation, name, reload};
 
 pub(super) type Checked = Result<(), TestCaseError>;
 
@@ -36,6 +37,32 @@ fn all_queue_features_together_match_the_model() {
         entries.insert(0, vec![level, Step::Configure(0, p), Step::Configure(1, q)]);
         run(24, entries)
     });
+}
+
+#[test]
+fn a_parent_that_a_replacement_would_stop_makes_no_room_in_a_full_queue() {
+    let task = |id: &str, parent: &str| {
+        let fields = v1::NewTask {
+            parent: parent.into(),
+            needs_success: id == "p",
+            unique_key: if id == "p" { "" } else { "key" }.into(),
+            replace: id != "p",
+            ..Default::default()
+        };
+        creation(id, fields)
+    };
+    let create = |tasks| vec![Command::CreateTasks(create_of(QUEUES[0], tasks))];
+    let full = v1::QueueRules {
+        max_bytes: 2,
+        ..Default::default()
+    };
+    let mut pair = Pair::new(24);
+    let setup = [Step::RaiseLevel(Level::LATEST.0), Step::Configure(0, full)];
+    pair.apply_steps(&setup).unwrap();
+    pair.apply(create(vec![task("p", ""), task("c", "p")]))
+        .unwrap();
+    pair.apply(create(vec![task("c2", "")])).unwrap();
+    assert_eq!(pair.model.tasks.len(), 2);
 }
 
 #[test]
