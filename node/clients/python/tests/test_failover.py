@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import select
 import shutil
 import signal
 import socket
+import struct
 import subprocess
 import threading
 import time
@@ -190,6 +192,24 @@ def test_invalid_settings_are_rejected(tmp_path: Path, monkeypatch: pytest.Monke
         Store("a:1", ca_file=tmp_path / "ca.crt")
     with pytest.raises(ValueError, match="must be given together"):
         Store("a:1", certificate_file="a.crt")
+
+
+def test_a_reset_before_the_tls_handshake_leaks_no_socket(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A leak fails this test with a `ResourceWarning`."""
+    connect = socket.socket.connect
+
+    def connect_and_reset(sock: socket.socket, address: tuple[str, int]) -> None:
+        connect(sock, address)
+        if address == endpoint:
+            with server.accept()[0] as accepted:
+                accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            select.select([sock], [], [], TIMEOUT)
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        endpoint = server.getsockname()
+        monkeypatch.setattr(socket.socket, "connect", connect_and_reset)
+        with Store(f"https://127.0.0.1:{endpoint[1]}", deadline=1) as store, pytest.raises(UnavailableError):
+            store.stats("mail")
 
 
 class Authority:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import select
 import socket
 import ssl
@@ -54,8 +55,7 @@ class Connection:
                 if url.scheme == "https":
                     sock.settimeout(min(CONNECT_SECONDS, _step_timeout(attempt)))
                     # Certificates rotate, so every connection reloads them.
-                    name = settings.server_name or host
-                    sock = settings.ssl_context().wrap_socket(sock, server_hostname=name)
+                    sock = _start_tls(sock, settings.ssl_context(), settings.server_name or host)
             except BaseException:
                 sock.close()
                 raise
@@ -91,6 +91,13 @@ class Connection:
                 parser.send(self._socket.recv(READ_BYTES))
             except StopIteration as end:
                 return end.value  # type: ignore[no-any-return]
+
+
+def _start_tls(sock: socket.socket, context: ssl.SSLContext, name: str) -> ssl.SSLSocket:
+    # `wrap_socket` leaves a socket that was reset to the garbage collector, which warns of it.
+    if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+        raise OSError(code, os.strerror(code))
+    return context.wrap_socket(sock, server_hostname=name)
 
 
 def _readable_check(sock: socket.socket) -> Callable[[], object]:
