@@ -154,11 +154,8 @@ fn operations(old: &Status, new: &Status) -> Vec<Transition> {
     // An operation may end by being rolled back, so report the outcome instead of a success.
     let voters = list(new.membership.iter().flat_map(|known| &known.voters));
     let ended = before.and_then(name).map(|name| {
-        if let Some(blocked) = blocked_rollout(old, new) {
-            return normal(
-                "OperationPaused",
-                format!("{name} paused: {}", blocked.message),
-            );
+        if let Some(cause) = rollout_pause(old, new) {
+            return normal("OperationPaused", format!("{name} paused: {cause}"));
         }
         let message = match voters.is_empty() {
             true => format!("{name} ended"),
@@ -171,15 +168,20 @@ fn operations(old: &Status, new: &Status) -> Vec<Transition> {
     ended.into_iter().chain(started).collect()
 }
 
-/// A blocked rolling update ends its operation, so that a repair can run.
-fn blocked_rollout<'a>(old: &Status, new: &'a Status) -> Option<&'a Condition> {
-    let was_rollout = matches!(old.operation.as_ref()?.job, Job::Rollout(_));
+/// Returns why a rolling update ended its operation early: it is blocked, or another operation takes priority.
+fn rollout_pause(old: &Status, new: &Status) -> Option<String> {
+    let Job::Rollout(_) = old.operation.as_ref()?.job else {
+        return None;
+    };
+    if let Some(next) = &new.operation {
+        return name(next).map(|next| format!("any remaining members wait for the {next}"));
+    }
     let progressing = get(&new.conditions, ConditionType::Progressing)?;
     let is_unfinished = matches!(
         Reason::parse(&progressing.reason),
         Some(Reason::RollingOut | Reason::WaitingForMembers)
     );
-    (was_rollout && new.operation.is_none() && is_unfinished).then_some(progressing)
+    is_unfinished.then(|| progressing.message.clone())
 }
 
 /// `None` for a bootstrap, which the Events `Initialize` and `Serving` report.

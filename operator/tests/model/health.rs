@@ -325,8 +325,8 @@ fn events_tell_what_happened_and_warn_only_of_problems() {
     );
 }
 
-#[test]
-fn a_blocked_rolling_update_is_reported_as_paused() {
+/// A store whose rolling update waits for its second member to rejoin.
+fn half_updated() -> World {
     let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let is_at = |world: &World, member| {
@@ -341,6 +341,24 @@ fn a_blocked_rolling_update_is_reported_as_paused() {
         world.turn();
         world.reconcile();
     }
+    world
+}
+
+#[test]
+fn a_rolling_update_that_yields_to_scaling_is_reported_as_paused() {
+    let mut world = half_updated();
+    world.edit(|cluster| cluster.spec.replicas = 5);
+    let all = events(&mut world);
+    let operations = all.split(' ').filter_map(|it| it.strip_prefix("Operation"));
+    assert_eq!(
+        Vec::from_iter(operations),
+        ["Paused", "Started", "Ended", "Started", "Ended"]
+    );
+}
+
+#[test]
+fn a_blocked_rolling_update_is_reported_as_paused() {
+    let mut world = half_updated();
     // The leader comes last, and cannot restart while an updated member lags.
     world.raft.slow.insert(m(2));
     let blocked = events(&mut world);
