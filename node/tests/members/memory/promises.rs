@@ -180,7 +180,11 @@ pub async fn check(cluster: &Cluster, tenant: &Tenant, bystander: &Tenant) {
     let is_truncated = |it: &v1::Task| it.error.len() <= 32 && it.error.ends_with('…');
     let lost_history = |it: &v1::Task| !it.error.is_empty() && it.errors.is_empty();
     let lost = async || {
-        count(tenant, FAILURES, is_truncated).await + count(tenant, FAILURES, lost_history).await
+        let mut lost = count(tenant, FAILURES, is_truncated).await;
+        for queue in [FAILURES, FAN_IN, PROGRESS] {
+            lost += count(tenant, queue, lost_history).await;
+        }
+        lost
     };
     accounts_for(cluster, "errors", lost).await;
     let stored = count(tenant, PROGRESS, |it| !it.progress.is_empty()).await;
