@@ -159,8 +159,13 @@ pub async fn stalled_streams(tenant: &Tenant, bystander: &Tenant) {
         body.send_data(message.clone(), false)?;
         let (head, mut body) = response.await?.into_parts();
         let headers = body.trailers().await?.unwrap_or(head.headers);
-        // DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED or UNAVAILABLE.
-        let is_retryable = ["4", "8", "14"].contains(&headers["grpc-status"].to_str().unwrap());
+        let is_retryable = match headers["grpc-status"].to_str().unwrap() {
+            // DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED or UNAVAILABLE.
+            "4" | "8" | "14" => true,
+            // A member that stops or evicts the connection ends with OK: the call was never started.
+            "0" => tenant.is_disturbed,
+            _ => false,
+        };
         assert!(is_retryable, "{headers:?}");
         Ok::<_, h2::Error>(())
     };
