@@ -257,6 +257,18 @@ pub async fn sqs_redrive(tenant: &Tenant) {
     while tenant.stats("sqs").await.available < MESSAGES {
         tokio::time::sleep(cluster::POLL_INTERVAL).await;
     }
-    // Each move completes a task.
-    tenant.ledger.borrow_mut().completed += 2 * MESSAGES;
+    // Each move completes a task. Those in the source queue have an error from their expired lease, and a client
+    // cannot count its eviction once the task is evicted too.
+    let delete = v1::ActRequest {
+        namespace: tenant.namespace.clone(),
+        action: v1::Action::Delete.into(),
+        filter: Some(v1::Filter {
+            queue: "sqs".into(),
+            states: vec![v1::TaskState::Completed.into()],
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    assert_eq!(tenant.call(delete).await.tasks, MESSAGES);
+    tenant.ledger.borrow_mut().completed += MESSAGES;
 }
