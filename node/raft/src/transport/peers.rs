@@ -290,6 +290,12 @@ impl Peers {
         let _ = led_by.wait_for(Option::is_some).await;
     }
 
+    /// Waits for the next accepted heartbeat that is not from `leader`.
+    pub(super) async fn wait_for_other_leader(&self, leader: MemberId) {
+        let mut led_by = self.led_by();
+        while led_by.changed().await.is_ok() && *led_by.borrow() == Some(leader) {}
+    }
+
     /// Probes a member whose connections have closed, and reports it as down if the connection is refused.
     pub(super) async fn probe(&self, member_id: MemberId, name: &MemberName) {
         let connect = self.local.addresses.connect_last_known(member_id, name);

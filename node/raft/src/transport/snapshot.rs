@@ -215,7 +215,12 @@ async fn take_one<R: RaftHandler>(
     let incoming = IncomingSnapshot::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
         .map_err(local)?;
-    let arrived = take_chunks(conn, incoming).await?;
+    let arrived = tokio::select! {
+        biased;
+        arrived = take_chunks(conn, incoming) => arrived?,
+        // A partitioned sender would hold the lock until the idle timeout.
+        () = peers.wait_for_other_leader(begin.vote.voted_for) => return Err(local("the leader has changed")),
+    };
     let data = keep_alive_until(conn, arrived.finish())
         .await?
         .map_err(local)?;

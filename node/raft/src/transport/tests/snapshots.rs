@@ -104,6 +104,36 @@ async fn an_interrupted_transfer_resumes_where_it_stopped() {
 }
 
 #[tokio::test]
+async fn a_stalled_transfer_does_not_block_the_next_leader() {
+    let authority = Authority::new(CLUSTER).unwrap();
+    let start = |n| Member::start_with(&authority, n, options());
+    let (old, follower, new) = tokio::join!(start(1), start(2), start(3));
+    let send = async |leader: &Member, vote, data: &Bytes| {
+        let mut factory = leader.factory();
+        let mut client = factory.new_snapshot_client(id(2), &follower.name).await;
+        let (cancel, option) = (std::future::pending(), RPCOption::new(SOON));
+        let sent = client.full_snapshot(vote, snapshot_of(data), cancel, option);
+        sent.await.is_ok()
+    };
+    let (old_data, new_data) = (data(8), data(0));
+
+    follower.peers.record_leader(id(1));
+    // Its connection stays open once it is no longer polled.
+    let mut stalled = Box::pin(send(&old, vote(1, 1), &old_data));
+    while follower.raft.sink.chunks.lock().unwrap().is_empty() {
+        assert!(futures::poll!(&mut stalled).is_pending());
+        tokio::task::yield_now().await;
+    }
+    follower.peers.record_leader(id(1));
+    assert!(!send(&new, vote(2, 3), &new_data).await, "one at a time");
+
+    follower.peers.record_leader(id(3));
+    let retries = async { while !send(&new, vote(2, 3), &new_data).await {} };
+    timeout(SOON, retries).await.expect("it is accepted");
+    assert!(follower.raft.installed.lock().unwrap()[0].2 == new_data);
+}
+
+#[tokio::test]
 async fn empty_and_cancelled_snapshots_end_cleanly() {
     let (leader, follower) = pair(options()).await;
     let mut client = leader
