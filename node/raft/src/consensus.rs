@@ -189,17 +189,22 @@ impl Consensus {
 
     /// Returns true once this member has been leader for `limit` without applying the first entry of its term, which
     /// it needs to serve. Returns false if the engine has stopped.
+    ///
+    /// Waiting for a quorum does not count. Another leader would wait too, and would restart any snapshot transfer.
     pub async fn leads_without_serving(&self, limit: Duration) -> bool {
         let (mut server, mut role) = (self.watch_server_metrics(), self.watch_role());
+        let mut metrics = self.watch_metrics();
         let mut since: Option<Instant> = None;
         loop {
             let leads = server.current().state.is_leader();
-            let serves = role.borrow_and_update().is_leader();
-            since = (leads && !serves).then(|| since.unwrap_or_else(Instant::now));
+            let is_starting = !role.borrow_and_update().is_leader() && leads;
+            let lags = is_starting && has_local_backlog(&metrics.current());
+            since = lags.then(|| since.unwrap_or_else(Instant::now));
             let changed = async {
                 tokio::select! {
                     runs = server.changed() => runs,
                     changed = role.changed() => changed.is_ok(),
+                    runs = metrics.changed(), if is_starting => runs,
                 }
             };
             let changed = match since {
@@ -390,6 +395,14 @@ fn successor_of(
             "member {candidate} is {behind} entries behind"
         ))),
     }
+}
+
+/// Whether a leader has entries to flush, or committed entries to apply.
+fn has_local_backlog(metrics: &RaftMetrics) -> bool {
+    let replication = metrics.replication.as_ref();
+    let flushed = replication.and_then(|it| *it.get(&metrics.id)?);
+    flushed.map(|it| it.index) < metrics.last_log_index
+        || metrics.last_applied < metrics.local_committed
 }
 
 /// Publishes the engine's state as a `Role` until the engine stops.

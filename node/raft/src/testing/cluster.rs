@@ -396,6 +396,22 @@ pub fn create(text: &str) -> EntryBytes {
     }))
 }
 
+pub const LARGE_BYTES: usize = 60 << 10;
+
+/// Returns a large entry that changes nothing if it is repeated, so that the state stays small.
+pub fn large() -> EntryBytes {
+    let payload = vec![7; LARGE_BYTES];
+    entry(Command::Create(LegacyCreate {
+        namespace: name("ns"),
+        queue: name("q"),
+        tasks: vec![state::model::NewTask {
+            payload_hash: state::model::payload_hash(&payload),
+            payload: payload.into(),
+            ..task("large")
+        }],
+    }))
+}
+
 pub fn raise(feature_level: Level) -> EntryBytes {
     entry(Command::SetLevel(feature_level))
 }

@@ -9,7 +9,7 @@ use crate::config::Timings;
 use crate::consensus::{Consensus, Role};
 use crate::failover;
 use crate::read::confirm;
-use crate::testing::cluster::{Cluster, SOON, create, id};
+use crate::testing::cluster::{Cluster, SOON, create, id, large};
 use crate::testing::links::LinkState;
 use crate::transport::peers::PeerEvent;
 use state::testing::{id as task_id, name};
@@ -53,6 +53,27 @@ async fn a_dead_leader_is_replaced_while_dns_is_down() {
     cluster.stop(first).await;
     let second = cluster.leader().await;
     cluster.write(second, "after").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_that_waits_for_a_slow_voter_is_not_lagging() {
+    let mut cluster = Cluster::wired(3).await;
+    let first = cluster.leader().await;
+    let (second, slow) = (first % 3 + 1, (first + 1) % 3 + 1);
+    cluster.stop(slow).await;
+    // These take over 4 s on the slow link.
+    for _ in 0..120 {
+        let written = cluster.member(first).raft.client_write(large()).await;
+        cluster.applied(second, written.unwrap().log_id.index).await;
+    }
+    cluster.stop(first).await;
+    cluster.links.set(second, slow, LinkState::Slow);
+    cluster.run(slow).await;
+    let consensus = &cluster.member(second).consensus;
+    tokio::select! {
+        leader = cluster.leader() => assert_eq!(leader, second),
+        _ = consensus.leads_without_serving(Duration::from_secs(2)) => panic!("it would transfer leadership"),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
