@@ -18,6 +18,14 @@ pub struct Member {
     pub down_since: Option<Duration>,
 }
 
+/// Members are sampled once a second, but the operator can act on a restart sooner.
+pub fn record_start(history: &mut History, pod: &str) {
+    let members = history.members.values_mut().flat_map(Members::values_mut);
+    for member in members.filter(|it| it.pod == pod) {
+        member.down_since = None;
+    }
+}
+
 /// Checks the start of a change to these voters.
 pub fn check_voters(
     history: &History,

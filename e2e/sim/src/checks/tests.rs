@@ -6,7 +6,7 @@ use std::time::Duration;
 use crds::MemberId;
 
 use super::history::{Call, Entry, History, Injected, Origin, Response};
-use super::{Invariant, check, check_tasks};
+use super::{Invariant, check, check_tasks, quorum};
 
 const FIRST: u64 = 1 << 48;
 const SECOND: u64 = 2 << 48;
@@ -280,4 +280,23 @@ fn a_term_has_one_leader_that_commits_before_it_changes_the_membership() {
     };
     history.applied((1, 9), entry, Duration::ZERO).unwrap();
     assert_eq!(leading(history, (1, 1), 5), None);
+}
+
+#[test]
+fn a_voter_counts_as_up_as_soon_as_it_restarts() {
+    let down = |id| quorum::Member {
+        pod: format!("east-1-{id}"),
+        is_ready: false,
+        down_since: Some(Duration::ZERO),
+    };
+    let history = &mut History::default();
+    let members = [1, 2].map(|id| (id, down(id)));
+    history.members.insert("east", members.into());
+    let mut start = |pod| {
+        quorum::record_start(history, pod);
+        let checked = quorum::check_voters(history, "east", &[1, 2], Duration::from_secs(20));
+        checked.err().map(|it| it.invariant)
+    };
+    assert_eq!(start("east-1-2"), Some(Invariant::Quorum));
+    assert_eq!(start("east-1-1"), None);
 }

@@ -14,9 +14,9 @@ use super::api::resource::PODS;
 use super::api::{Key, is_deleting, text};
 use super::container::Container;
 use super::{Kubernetes, Node, Resize, bytes};
-use crate::checks::Invariant;
+use crate::checks::{Invariant, quorum};
 use crate::disk::Volume;
-use crate::run::fail;
+use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach, say};
 
 /// How long a node is silent before its pods are marked not ready.
@@ -130,7 +130,10 @@ impl Kubernetes {
         let ip = *pod.ip.get_or_insert_with(|| self.new_ip());
         net::assign(ip, pod.node.machine);
         pod.container = Container::start(self, pod, ip, object);
-        pod.starts += u32::from(pod.container.is_some());
+        if pod.container.is_some() {
+            pod.starts += 1;
+            quorum::record_start(&mut history(), &pod.key.name);
+        }
     }
 
     fn report(&self, pod: &mut Pod, status: Status) {
