@@ -184,10 +184,12 @@ impl Tenant {
         response.unwrap_or_else(|error| panic!("{} in {}: {error}", Q::PATH, self.namespace))
     }
 
-    /// The client retries `QUOTA`, so `QUEUE_FULL` is the only error that may remain.
+    /// The client retries `QUOTA`, so `QUEUE_FULL` is the only error that may remain. After an attempt without a
+    /// response, the client reports it as `OUTCOME_UNKNOWN`.
     pub fn rejected(&self, reason: &str, message: &str) {
         let cause = format!("namespace {} is at its", self.namespace);
-        let is_promised = reason == "QUEUE_FULL" && message.contains(&cause);
+        let is_promised =
+            matches!(reason, "QUEUE_FULL" | "OUTCOME_UNKNOWN") && message.contains(&cause);
         assert!(is_promised, "{}: {reason}: {message}", self.namespace);
         self.ledger.borrow_mut().rejection = Some(message.into());
     }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
 )
 
 const (
@@ -142,11 +144,24 @@ func (a *attempts) err(cause error) error {
 		last = *a.last.err
 	}
 	last.cause = cause
-	// These errors say that the last attempt did nothing, but not what became of an earlier one.
-	inconclusive := isTransient(&last) || errors.Is(&last, ErrNotAllowed) || last.Reason == "DISK_HIGH_WATER"
-	if a.inDoubt && inconclusive {
-		last.Detail = "the request may have taken effect; last error: " + last.Reason + ": " + last.Detail
-		last.Reason = "OUTCOME_UNKNOWN"
+	// These errors say that the last attempt did nothing, but not what became of an earlier one. A delayed attempt
+	// can arrive once there is room.
+	lacksSpace := last.Reason == "DISK_HIGH_WATER" || last.Reason == "QUEUE_FULL"
+	if a.inDoubt && (isTransient(&last) || errors.Is(&last, ErrNotAllowed) || lacksSpace) {
+		last.Reason, last.Detail = outcomeUnknown(last.Reason, last.Detail)
 	}
 	return &last
+}
+
+// markOutcomesUnknown does for the tasks of a batch what attempts.err does for a call that is in doubt.
+func markOutcomesUnknown(batch *v1.CreateBatchResponse) {
+	for _, item := range batch.Results {
+		if e := item.Error; e != nil && e.Reason == "QUEUE_FULL" {
+			e.Reason, e.Message = outcomeUnknown(e.Reason, e.Message)
+		}
+	}
+}
+
+func outcomeUnknown(lastReason, lastDetail string) (reason, detail string) {
+	return "OUTCOME_UNKNOWN", "the request may have taken effect; last error: " + lastReason + ": " + lastDetail
 }

@@ -199,6 +199,9 @@ func (t *transport) retry(
 		f := t.attempt(ctx, limit, r.method, path, body, out)
 		lane.release()
 		if f == nil {
+			if batch, ok := out.(*v1.CreateBatchResponse); ok && history.inDoubt {
+				markOutcomesUnknown(batch)
+			}
 			// The store rejects a transaction early if waiting cannot help.
 			early := lane == t.lanes.transactions && time.Since(sent) < wait/2
 			return wait < left && !early, nil

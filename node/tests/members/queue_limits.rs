@@ -55,8 +55,13 @@ async fn a_flooded_queue_stays_within_its_limit_across_a_failover_and_blocks_nob
         tokio::spawn(async move {
             while !is_over.load(Ordering::Relaxed) {
                 if let Err(error) = client.create(create("")).await {
-                    assert_eq!(error.reason(), "QUEUE_FULL", "{error}");
-                    rejected.send_modify(|count| *count += 1);
+                    let limit = ("setting".into(), "max_length".into());
+                    assert!(error.facts.contains(&limit), "{error}");
+                    // The outcome is unknown if the killed leader had an earlier attempt.
+                    if error.reason() != "OUTCOME_UNKNOWN" {
+                        assert_eq!(error.reason(), "QUEUE_FULL", "{error}");
+                        rejected.send_modify(|count| *count += 1);
+                    }
                 }
                 let queue = "other".into();
                 client

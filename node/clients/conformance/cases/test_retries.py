@@ -8,7 +8,7 @@ from harness.case import Case
 from harness.driver import LONG_MS, Driver, as_json
 from harness.faults import Fault, drop, lose_response, reject, reset
 from harness.proxy import ALWAYS, Proxy
-from harness.store import Store
+from harness.store import QUEUE, Store
 from harness.wait import until
 
 ONE = as_json(1)
@@ -37,6 +37,19 @@ def test_batch_is_retried_with_the_same_ids(driver: Driver, store: Store, proxy:
     driver.call("create_many", tasks=[{"payload": ONE}] * 3)
     assert_repeated(proxy, "create_batch")
     assert store.stats()["created_total"] == 3
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"), [(reset, "OUTCOME_UNKNOWN"), (reject("NO_LEADER"), "QUEUE_FULL")]
+)
+def test_full_queue_in_a_batch_is_outcome_unknown_if_an_attempt_may_still_arrive(
+    driver: Driver, store: Store, proxy: Proxy, fault: Fault, reason: str
+) -> None:
+    store.request("PUT", f"/queues/{QUEUE}", {"max_length": 2})
+    store.create("a", payload="other")
+    proxy.inject("create_batch", fault)
+    results = driver.call("create_many", tasks=[{"id": one, "payload": ONE} for one in "abc"])
+    assert [result.get("error") or result["id"] for result in results] == ["DUPLICATE", "b", reason]
 
 
 def test_lost_claim_response_yields_the_same_task(driver: Driver, store: Store, proxy: Proxy) -> None:
@@ -95,7 +108,7 @@ def test_unreachable_store_means_that_nothing_was_done(case: Case, client: str) 
     until(lambda: driver.error("create", payload=ONE)["reason"] != "OUTCOME_UNKNOWN", "a definite error")
 
 
-@pytest.mark.parametrize("reason", ["NOT_ALLOWED", "TOKEN_EXPIRED", "TOKEN_INVALID"])
+@pytest.mark.parametrize("reason", ["NOT_ALLOWED", "QUEUE_FULL", "TOKEN_EXPIRED", "TOKEN_INVALID"])
 def test_rejection_after_an_attempt_in_doubt_is_outcome_unknown(
     driver: Driver, proxy: Proxy, reason: str
 ) -> None:

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::endpoints::Endpoints;
-use crate::error::{CallError, HTTP2_REQUIRED, RetryAction};
+use crate::error::{CallError, HTTP2_REQUIRED, RetryAction, mark_outcomes_unknown};
 use crate::method::{Method, Paged};
 use crate::records::transaction::ms;
 use crate::testing::Recorder;
@@ -315,7 +315,12 @@ impl TaskStoreClient {
             let response = tokio::time::timeout(timeout, response).await;
             drop(slot);
             let error = match response {
-                Ok(Ok(response)) => {
+                Ok(Ok(mut response)) => {
+                    if is_outcome_unknown
+                        && let Some(batch) = (&mut response as &mut dyn Any).downcast_mut()
+                    {
+                        mark_outcomes_unknown(batch);
+                    }
                     if let Some(host) = members.view.take_leader_hint() {
                         members.leader.dial(host, connection, &members.view);
                     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
+use crate::v1;
+
 pub(crate) const HTTP2_REQUIRED: &str = "HTTP2_REQUIRED";
 
 /// A call failed permanently, or was still failing at its deadline.
@@ -106,10 +108,10 @@ impl CallError {
     }
 
     /// For use when an earlier attempt may have taken effect. An error that only shows that the last attempt had no
-    /// effect becomes OUTCOME_UNKNOWN.
+    /// effect becomes OUTCOME_UNKNOWN. That includes a lack of space: a delayed attempt can arrive once there is room.
     pub(crate) fn into_outcome_unknown(self) -> CallError {
         let is_inconclusive = self.retry_action() != RetryAction::Stop
-            || self.reason == "DISK_HIGH_WATER"
+            || matches!(self.reason(), "DISK_HIGH_WATER" | "QUEUE_FULL")
             || matches!(self.code, Code::Unauthenticated | Code::PermissionDenied);
         if !is_inconclusive {
             return self;
@@ -117,10 +119,7 @@ impl CallError {
         CallError {
             code: Code::DeadlineExceeded,
             reason: "OUTCOME_UNKNOWN".to_owned(),
-            message: format!(
-                "an earlier attempt may have taken effect; last error: {}",
-                self.message
-            ),
+            message: unknown_outcome_message(&self.message),
             ..self
         }
     }
@@ -146,6 +145,25 @@ impl CallError {
             _ => RetryAction::Stop,
         }
     }
+}
+
+/// Does for the tasks of a batch what `CallError::into_outcome_unknown` does for a call.
+pub(crate) fn mark_outcomes_unknown(batch: &mut v1::CreateBatchResponse) {
+    for item in &mut batch.results {
+        if let Some(v1::create_result::Result::Error(error)) = &mut item.result
+            && error.reason == "QUEUE_FULL"
+        {
+            *error = v1::ItemError {
+                code: Code::DeadlineExceeded.into(),
+                reason: "OUTCOME_UNKNOWN".to_owned(),
+                message: unknown_outcome_message(&error.message),
+            };
+        }
+    }
+}
+
+fn unknown_outcome_message(last_error: &str) -> String {
+    format!("an earlier attempt may have taken effect; last error: {last_error}")
 }
 
 impl From<Status> for CallError {

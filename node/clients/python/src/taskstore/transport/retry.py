@@ -177,7 +177,8 @@ class RequestFailure:
         return (
             self.decision is RetryDecision.FINAL
             and not self.is_from_proxy
-            and self.error.reason != "DISK_HIGH_WATER"
+            # A delayed attempt can arrive once there is room.
+            and self.error.reason not in {"DISK_HIGH_WATER", "QUEUE_FULL"}
             and not isinstance(self.error, NotAllowedError)
         )
 
@@ -312,7 +313,7 @@ class Retrier:
                 self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
                 # The store rejects a transaction early if waiting cannot help.
                 is_early = request.lane is TRANSACTIONS and clock.monotonic() - now < wait / 2
-                return from_json(received.content.decode()), is_shortened and not is_early
+                return _decode(request, received, in_doubt=may_have_applied), is_shortened and not is_early
             if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
                 tls_failures.add(url)
             failure = RequestFailure.classify(url, received)
@@ -347,6 +348,17 @@ class Retrier:
         if self._incarnation:
             headers[INCARNATION_HEADER] = str(self._incarnation)
         return headers
+
+
+def _decode(request: Request, received: Response, *, in_doubt: bool) -> object:
+    """Parse a successful response. In a batch too, an earlier attempt may create a task that did not fit."""
+    response = from_json(received.content.decode())
+    if in_doubt and request.path.endswith("/tasks:batch"):
+        for item in response["results"]:
+            if (error := item.get("error")) and error["reason"] == "QUEUE_FULL":
+                unknown = _unknown_outcome(error_for(error["reason"], error["message"]))
+                error.update(reason=unknown.reason, message=unknown.detail)
+    return response
 
 
 def _ends_wait(response: Mapping[str, object]) -> bool:
