@@ -129,11 +129,13 @@ impl Recreation<'_> {
         }
         let is_new = |path| !before.contains(&path) && path.filename() == Some("manifest.json");
         let deadline = sim_os::now() + REPAIR_TIMEOUT;
-        while !bucket.under(&backups).await.into_iter().any(is_new) {
+        // An on-demand backup repairs nothing while the log ends in an unreadable segment.
+        let is_failing = || self.store.condition("BackupReady")["reason"] == "LogNotShipped";
+        while !bucket.under(&backups).await.into_iter().any(is_new) || is_failing() {
             if sim_os::now() > deadline {
                 let detail = self
                     .store
-                    .stalled("made a new backup", REPAIR_TIMEOUT)
+                    .stalled("repaired its bucket", REPAIR_TIMEOUT)
                     .detail;
                 return Err(Invariant::Vigilance.broken(detail));
             }
@@ -241,7 +243,9 @@ impl Recreation<'_> {
             dir: store.bucket_dir(),
             objects: self.objects(),
             volumes: store.kubernetes.volumes.borrow().clone(),
-            is_lossless: loss == Loss::NamespaceDeleted && self.faults.is_quiet,
+            is_lossless: loss == Loss::NamespaceDeleted
+                && self.faults.is_quiet
+                && store.condition("BackupReady")["status"] == "True",
         };
         // The namespace's Secrets may go before its pods.
         let key = fs::read(KEY_FILE).expect("there is a key");
