@@ -29,6 +29,9 @@ impl Check {
         let backup = read_manifest(archive, &choose(archive, &source).await?.name).await?;
         check_parts(archive, &backup).await?;
         if shipped.begins_chain() {
+            // A restore also reads the segment before the backup, which may have later entries.
+            let until = RecoveryTarget::WallTimeMs(backup.wall_time_ms);
+            replay(archive, backup.log_id, until, |_, _| Ok(())).await?;
             return Ok(None);
         }
         if shipped.last.index > backup.log_id.index {

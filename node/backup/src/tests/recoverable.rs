@@ -16,8 +16,9 @@ use super::rig::{
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::heartbeat;
+use crate::layout::Archive;
 use crate::list::complete;
-use crate::log::chain::{ChainBackup, repair};
+use crate::log::chain::{ChainBackup, Start, repair};
 use crate::log::replay::{RecoveryTarget, replay};
 use crate::log::ship::{End, Step, step};
 use crate::predecessors::Search;
@@ -45,6 +46,17 @@ async fn ship(bucket: &Bucket, last_index: u64) -> End {
         end = next;
     }
     end
+}
+
+async fn repair_at_entry_10(archive: &Archive, shipped: End) -> Start {
+    let (snapshot, spec) = (cut("b", 9), order("unused"));
+    let backup = ChainBackup {
+        by: spec.created_by,
+        now_ms: spec.created_at_ms + 1,
+        bytes_per_second_max: None,
+    };
+    let snapshot = async || Ok(snapshot.handle.clone());
+    repair(archive, shipped, backup, snapshot).await.unwrap()
 }
 
 async fn restored_index(bucket: &Bucket, upto: RecoveryTarget) -> Result<u64, Error> {
@@ -89,6 +101,24 @@ async fn a_restore_without_a_target_needs_every_entry_that_the_heartbeat_reports
 }
 
 #[tokio::test]
+async fn the_check_finds_an_unreadable_segment_before_a_chain_that_has_none_yet() {
+    let (dir, keys) = keys(&["key"]);
+    let archive = ours(&bucket_over(Arc::new(InMemory::new())).with_keys(keys));
+    let restore = || restored_index(&archive.bucket, RecoveryTarget::Latest);
+    ship(&archive.bucket, 10).await;
+    std::fs::write(dir.path().join("key"), format!("{}=", "A".repeat(43))).unwrap();
+    let backup = backed_up(&archive.bucket, &cut("b", 9), "on-demand").await;
+    let (resumed, mut check) = (End::of_backup(backup.log_id, 0), Check::default());
+    assert!(restore().await.unwrap_err().is_unreadable());
+    let error = check.run(&archive, &resumed).await.unwrap_err();
+    assert!(error.is_unreadable(), "{error}");
+
+    let start = repair_at_entry_10(&archive, resumed).await;
+    check.run(&archive, &start.end).await.unwrap();
+    assert_eq!(restore().await.unwrap(), 10);
+}
+
+#[tokio::test]
 async fn the_check_finds_what_fails_a_restore_and_a_new_backup_repairs_it() {
     for lost in [
         "manifest.json",
@@ -119,17 +149,7 @@ async fn the_check_finds_what_fails_a_restore_and_a_new_backup_repairs_it() {
             "{lost}"
         );
 
-        let (snapshot, spec) = (cut("b", 9), order("unused"));
-        let backup = ChainBackup {
-            by: spec.created_by,
-            now_ms: spec.created_at_ms + 1,
-            bytes_per_second_max: None,
-        };
-        let start = repair(&archive, shipped, backup, async || {
-            Ok(snapshot.handle.clone())
-        })
-        .await
-        .unwrap();
+        let start = repair_at_entry_10(&archive, shipped).await;
         check.run(&archive, &start.end).await.unwrap();
         assert_eq!(
             restored_index(&archive.bucket, RecoveryTarget::Latest)
