@@ -61,10 +61,16 @@ pub struct Client {
 
 impl Client {
     pub async fn run(self) {
-        while self.configure_queues().await.is_err() {
+        let key = (self.store, self.namespace);
+        while let Err(error) = self.configure_queues().await {
+            // If a restore lost the settings, tasks of earlier clients can block them until a worker runs.
+            let is_blocked = matches!(error.reason(), "WRONG_STATE" | "QUEUE_FULL");
+            if is_blocked && history().configured_in.contains_key(&key) {
+                break;
+            }
             sleep(Duration::from_secs(1)).await;
         }
-        let (key, incarnation) = ((self.store, self.namespace), self.client.incarnation());
+        let incarnation = self.client.incarnation();
         history().configured_in.entry(key).or_insert(incarnation);
         let new_work =
             async { tokio::join!(self.produce(), self.use_records(), self.run_workflows()) };
