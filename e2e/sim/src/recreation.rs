@@ -26,7 +26,9 @@ use crate::workload::NAMESPACES;
 /// The mounted Secret with the encryption key.
 const KEYS_DIR: &str = "credentials/keys";
 const KEY_FILE: &str = "credentials/keys/key";
-const REPAIR_TIMEOUT: Duration = Duration::from_mins(5);
+/// Each new shipper waits for a lost key, and the operator can spend four minutes on turns that are too short for
+/// that. `BackupReady` follows the repair a minute later.
+const REPAIR_TIMEOUT: Duration = Duration::from_mins(10);
 /// A flaky bucket applies a write this late. A recovery would take that for a live store.
 const LATE_WRITES: Duration = Duration::from_secs(20);
 
