@@ -82,7 +82,6 @@ pub fn all() -> Vec<TestCase> {
 
         Ecosystem LocalCluster "ecosystem-argo-cd" => ecosystem::gitops::argo_cd_runs_a_store;
         Ecosystem LocalCluster "ecosystem-flux" => ecosystem::gitops::flux_runs_a_store;
-        Ecosystem LocalCluster "ecosystem-velero" => ecosystem::velero::with_and_without_pods;
         Ecosystem LocalCluster "ecosystem-keda" => ecosystem::keda::scales_workers;
         Ecosystem LocalCluster "ecosystem-cert-manager" => ecosystem::cert_manager::renews;
         Ecosystem LocalCluster "ecosystem-prometheus-operator" => ecosystem::prometheus::monitors;
@@ -127,6 +126,8 @@ pub fn all() -> Vec<TestCase> {
         Product QuietCluster "operator-frozen" => operator::frozen::operator;
         Ecosystem QuietCluster "ecosystem-install-by-argo-cd" => ecosystem::gitops::argo_cd_installs;
         Ecosystem QuietCluster "ecosystem-install-by-flux" => ecosystem::gitops::flux_installs;
+        // If another test adds a CRD during Velero's API discovery, backups fail for five minutes.
+        Ecosystem QuietCluster "ecosystem-velero" => ecosystem::velero::with_and_without_pods;
 
         Product WholeMachine "kubernetes-lost-and-restored" => backup::restore::kubernetes_lost;
         // This test leaves a cluster without the product behind, so it runs last.
