@@ -43,6 +43,9 @@ async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> 
     let mut scaled = manifest(test, "queues.md", "kind: ScaledObject")?;
     scaled["spec"]["pollingInterval"] = json!(1);
     scaled["spec"]["cooldownPeriod"] = json!(COOLDOWN.as_secs());
+    // By default, the HPA follows its highest recommendation of the last five minutes, even that of the first round.
+    scaled["spec"]["advanced"]["horizontalPodAutoscalerConfig"]["behavior"] =
+        json!({"scaleDown": {"stabilizationWindowSeconds": 0}});
     test.apply_all(&[workers(), scaled.clone()]).await?;
     up_and_down(test, &store).await?;
 
