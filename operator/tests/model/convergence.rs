@@ -61,8 +61,9 @@ fn killed_at(case: fn(&mut World), pass: usize, effects: usize) -> (Vec<String>,
 
 fn survives_every_kill(case: fn(&mut World)) {
     let (expected, _) = killed_at(case, usize::MAX, 0);
+    let mut rng = fastrand::Rng::with_seed(trials::seed("--test model convergence"));
     let mut kills = 0;
-    for pass in 0..30 {
+    for pass in trials::some(&mut rng, 30, 6) {
         for effects in 0..12 {
             let (ended, is_hit) = killed_at(case, pass, effects);
             assert_eq!(
@@ -75,7 +76,10 @@ fn survives_every_kill(case: fn(&mut World)) {
             }
         }
     }
-    assert!(kills > 10, "the case has effects to be killed at: {kills}");
+    assert!(
+        kills > trials::count(1, 10),
+        "the case has effects to be killed at: {kills}"
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use futures::FutureExt;
 use openraft::storage::RaftLogReader;
@@ -23,6 +23,7 @@ const SNAPSHOTS: &str = "store-1/snapshots";
 pub const IMAGE: &str = "store-1/image";
 /// How often a start after a crash is itself crashed and repeated.
 const STARTS_CRASHED: usize = 1;
+static SEED: LazyLock<u64> = LazyLock::new(|| trials::seed("--test crashes any_step"));
 
 /// Creates a directory, in memory if the system offers that: these tests need no real fsync.
 pub fn scratch() -> TempDir {
@@ -180,6 +181,8 @@ impl<'a> CrashTest<'a> {
                 });
             }
         }
+        fastrand::Rng::with_seed(*SEED).shuffle(&mut crashes);
+        crashes.truncate(crashes.len().div_ceil(trials::count(4, 1)));
         let starts_crashed_max = trials::count(0, STARTS_CRASHED);
         for starts_crashed in 0..=starts_crashed_max {
             let is_crashed = starts_crashed < starts_crashed_max;

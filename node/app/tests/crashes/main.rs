@@ -1,6 +1,7 @@
 //! Crash tests for every step that changes a file. Before and after each step, a member is started from the volume as
 //! it is, and from what a power loss would leave of it. The member must have everything that was acknowledged and
-//! nothing that was never requested. With `TASKSTORE_TRIALS=all`, these starts are crashed at each of their steps too.
+//! nothing that was never requested. A sample has a quarter of these crashes. `TASKSTORE_TRIALS=all` has all of them,
+//! and crashes the starts at each of their steps too.
 //!
 //! If only the process is killed, the page cache survives, so the next process finds a plain copy of the volume.
 //! `log_faults` tests power loss within the log's files, sector by sector.
