@@ -17,6 +17,7 @@ pub mod host;
 pub mod process;
 pub mod progress;
 pub mod release;
+mod sample;
 pub mod skips;
 pub mod tests;
 mod vm;

@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use tokio::process::Command;
 
-/// How much of the randomized and e2e tests to run.
+/// How much of the long, randomized and e2e tests to run.
 #[derive(Clone, Debug)]
 pub enum Coverage {
     All,
@@ -93,8 +93,8 @@ pub fn checks() -> Vec<Check> {
             "fmt" [] "formatting of Rust and Go" => |_| fmt();
             "imports" [Docs] "import rules and file conventions" => |_| only("tidy");
             "generated" [Docs] "generated files are up to date" => |_| only("generated");
-            "test" [Docs] "all tests that need no cluster" => test;
-            "python" [Docs] "the Python package: lints, types, tests and docs" => |coverage| python::check(matches!(coverage, Coverage::All));
+            "test" [Docs] "the Rust tests that need no cluster" => test;
+            "python" [Docs] "the Python package: lints, types, tests and docs" => |coverage| python::check(Coverage::seed(coverage));
             "outbox" [Docs] "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
             "go" [Docs] "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
             "conformance" [] "the four clients against real members and a fault proxy" => |coverage| conformance::check(Coverage::seed(coverage));
@@ -163,7 +163,11 @@ async fn only(name: &str) -> Result<()> {
 }
 
 async fn test(coverage: Coverage) -> Result<()> {
-    let tested = randomized(nextest::tests(&[]).await?, coverage).await;
+    let tests = match &coverage {
+        Coverage::All => nextest::tests(&[]).await?,
+        Coverage::Sample(seed) => nextest::sample(seed).await?,
+    };
+    let tested = randomized(tests, coverage).await;
     let mut docs = cargo(&["quick-test", "--workspace", "--doc", "--no-fail-fast"]);
     tested.and(succeeded(&mut docs).await)
 }

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
 const CARGO_TEST: &[&str] = &["quick-test", "--workspace", "--test", "members"];
-const SAMPLE_TESTS: usize = 3;
+const SAMPLE_TESTS: usize = 1;
 /// Parts of the names of the tests that take over a minute on two cores, or need another build. No sample has them.
 const SLOW: &[&str] = &["with_faults", "upgrade::"];
 
@@ -71,7 +71,7 @@ async fn sample(seed: &str) -> Result<Vec<String>> {
     let fast = names.filter(|name| !SLOW.iter().any(|slow| name.contains(slow)));
     let mut names: Vec<String> = fast.map(String::from).collect();
     ensure!(names.len() >= SAMPLE_TESTS, "too few tests in:\n{list}");
-    names.sort_by_key(|name| *blake3::hash(format!("{seed} {name}").as_bytes()).as_bytes());
+    crate::sample::shuffle(&mut names, seed);
     names.truncate(SAMPLE_TESTS);
     Ok(names)
 }

@@ -6,6 +6,39 @@ use crate::process::search_path;
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
+/// Filtersets for the tests that take longest. A sample has a third of these, and all other tests.
+const LONG_TESTS: &[&str] = &[
+    "binary(members) & test(/^standby::dev_stores::/)",
+    "binary(members) & test(/^standby::failover::/)",
+    "binary(members) & test(/^standby::fencing::/)",
+    "binary(members) & test(/^standby::(following|kills)::/)",
+    "binary(members) & test(/^standby::split::/)",
+    "binary(members) & test(/^standby::split_races::/)",
+    "binary(members) & test(/^standby::switchover::/)",
+    "binary(members) & test(/^histories::takeover::/)",
+    "binary(members) & test(/^full_volume::/)",
+    "binary(members) & test(/^small_disk::/)",
+    "binary(members) & test(/^payload_damage::/)",
+    "binary(members) & test(/^backup::/)",
+    "binary(model) & test(a_bucket_that_is_down_for_all_causes_few_writes)",
+    "binary(model) & test(every_changed_field_ends_as_if)",
+    "binary(model) & test(every_wait_is_requeued_in_time)",
+    "binary(model) & test(random_faults_and_a_second_operator)",
+    "binary(model) & test(/^in_place::/)",
+    "binary(model) & test(/every_node_is_drained|quorum_loss_during_any_change|^stale_views::/)",
+    "package(taskstore-backup) & test(/^tests::(crashes|damage)::/)",
+    "package(taskstore-service) & test(/^tests::(slow_follower|sustained_load)::/)",
+    "package(taskstore-state) & test(/^tests::(model::split|capacity::(charges|floods))::/)",
+];
+
+/// The command for the sample of the workspace's tests that `seed` chooses.
+pub async fn sample(seed: &str) -> Result<Command> {
+    let mut long = LONG_TESTS.to_vec();
+    crate::sample::shuffle(&mut long, seed);
+    let left_out = long[long.len() / 3..].join(" | ");
+    tests(&["--filterset", &format!("not ({left_out})")]).await
+}
+
 /// The command for the workspace's tests that these arguments select.
 pub async fn tests(arguments: &[&str]) -> Result<Command> {
     let nextest = tools::cargo_subcommand("cargo-nextest", "0.9.132").await?;

@@ -32,8 +32,10 @@ const SQS_SDK_TOOLS: &[(&str, &str)] = &[
     ("npm", "npm"),
 ];
 
-/// `is_full_run` adds the comparisons with Redis, and installs what other tests would be skipped without.
-pub async fn check(is_full_run: bool) -> Result<()> {
+/// Runs the sample of long tests that `seed` chooses, and all others. Without a seed it runs everything, and installs
+/// what some tests would be skipped without.
+pub async fn check(seed: Option<String>) -> Result<()> {
+    let is_full_run = seed.is_none();
     host::ensure_packages(&[("redis-server", "redis-server")]).await?;
     if is_full_run {
         host::ensure_packages(SQS_SDK_TOOLS).await?;
@@ -51,7 +53,8 @@ pub async fn check(is_full_run: bool) -> Result<()> {
     let mut types = tools.run("mypy", &["--cache-dir=/dev/null", "src"]);
     let mut tests = tools.run("pytest", &PYTEST_OPTIONS);
     tests
-        .arg(TESTS_AT_A_TIME)
+        .args([TESTS_AT_A_TIME, "--dist=worksteal"])
+        .args(seed.map(|seed| format!("--sample={seed}")))
         .env("TASKSTORE", built.join(NODE));
     if is_full_run {
         tests.env("TASKSTORE_TRIALS", "all");

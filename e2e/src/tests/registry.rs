@@ -21,6 +21,9 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
         Product LocalCluster "namespace-of-a-team" => namespaces::team::cluster_wide;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
+        Product LocalCluster "namespace-lost-and-restored" => backup::restore::namespace_lost;
+        Product LocalCluster "sidecar-app-crashes-and-changes" => lifecycle::sidecar::app_crashes_and_changes;
+        Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;
         Product AnyCluster "namespace-validation" => namespaces::validation::schema;
         Product AnyCluster "create" => lifecycle::create::create;
@@ -61,7 +64,6 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "leader-killed" => failover::pods::leader_killed;
         Product LocalCluster "volume-damaged-member-replaced" => failover::replace::volume_damaged;
         Product LocalCluster "quorum-loss-two-survivors" => recovery::survivors::two_of_five;
-        Product LocalCluster "namespace-lost-and-restored" => backup::restore::namespace_lost;
         Product LocalCluster "in-place-restore" => backup::in_place::point_in_time;
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
@@ -72,13 +74,11 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "rolling-image-update" => lifecycle::rollout::image_of_three;
         Product LocalCluster "rolling-image-update-of-five" => lifecycle::rollout::image_of_five;
         Product LocalCluster "next-version-and-back" => lifecycle::upgrade::next_and_back;
-        Product LocalCluster "sidecar-app-crashes-and-changes" => lifecycle::sidecar::app_crashes_and_changes;
         Product LocalCluster "broken-while-paused" => operator::paused::broken_while_paused;
         Product LocalCluster "docs-backups" => docs::backups;
         Product LocalCluster "backup-to-s3" => backup::s3::under_load;
         Product LocalCluster "labels-and-proxy" => operator::environment::labels_and_proxy;
         Product LocalCluster "backup-to-volume" => backup::volume::on_a_volume;
-        Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
 
         Ecosystem LocalCluster "ecosystem-argo-cd" => ecosystem::gitops::argo_cd_runs_a_store;
         Ecosystem LocalCluster "ecosystem-flux" => ecosystem::gitops::flux_runs_a_store;

@@ -27,7 +27,7 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_mins(65);
 pub struct Selection {
     /// Test names or substrings of them [default: all]
     pub names: Vec<String>,
-    /// Run what `cargo verify` runs: the ten core tests and a rotating sample of the others. The seed chooses among
+    /// Run what `cargo verify` runs: the core tests and a rotating sample of the others. The seed chooses among
     /// tests that never ran on this machine
     #[arg(long, alias = "slice", value_name = "SEED", conflicts_with = "names")]
     pub sample: Option<String>,

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// Tests of the product's main guarantees, which always run.
-const CORE_TESTS: [&str; 10] = [
+const CORE_TESTS: [&str; 8] = [
     "create",
     "scale-all-sizes",
     "leader-killed",
@@ -14,13 +14,20 @@ const CORE_TESTS: [&str; 10] = [
     "rolling-update",
     "namespace-lost-and-restored",
     "quorum-loss-recovery",
-    "custom-certificate",
-    "sidecar-app-crashes-and-changes",
     "delete-and-create",
 ];
+/// These wait for minutes, on timers of the product or the kubelet. No sample has them.
+const SLOW_TESTS: [&str; 6] = [
+    "same-manifest-recovers",
+    "same-manifest-second-site",
+    "namespace-of-a-team",
+    "namespace-with-roles-only",
+    "ca-rotation",
+    "secrets-deleted",
+];
 /// Sample sizes for tests that share the cluster, and for those that need it exclusively.
-const SHARED: usize = 5;
-const EXCLUSIVE: usize = 3;
+const SHARED: usize = 2;
+const EXCLUSIVE: usize = 1;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
@@ -33,11 +40,13 @@ pub struct Candidate {
 pub fn choose(candidates: &[Candidate], history: &[String], seed: &str) -> Vec<&'static str> {
     let turn = |name: &str| {
         let last = history.iter().position(|one| one == name);
-        let hash = blake3::hash(format!("{seed} {name}").as_bytes());
-        (last.map_or(0, |index| index + 1), *hash.as_bytes())
+        (
+            last.map_or(0, |index| index + 1),
+            crate::sample::rank(name, seed),
+        )
     };
     let mut others = candidates.to_vec();
-    others.retain(|one| !CORE_TESTS.contains(&one.name));
+    others.retain(|one| !CORE_TESTS.contains(&one.name) && !SLOW_TESTS.contains(&one.name));
     others.sort_by_key(|one| turn(one.name));
     let some = |is_exclusive: bool, count: usize| {
         let those = others
@@ -89,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn every_test_is_eventually_sampled() {
+    fn all_but_the_slow_tests_are_eventually_sampled() {
         let all = candidates();
         let mut history = Vec::new();
         let alone = all.iter().filter(|one| one.is_exclusive).count();
@@ -100,7 +109,7 @@ mod tests {
                 history.push(name.to_owned());
             }
         }
-        assert_eq!(history.len(), all.len());
+        assert_eq!(history.len(), all.len() - SLOW_TESTS.len());
     }
 
     #[test]

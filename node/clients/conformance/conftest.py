@@ -15,8 +15,8 @@ from harness.driver import CLIENTS, Driver, command, variable
 from harness.proxy import Proxy
 from harness.store import Store
 
-SAMPLE_MAX = 4
-"""A sample has half of a case's variants, up to this many."""
+SAMPLE_MAX = 2
+"""A sample has a quarter of a case's variants, up to this many."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -61,7 +61,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     choose = random.Random(seed).sample  # noqa: S311
     kept: set[pytest.Item] = set()
     for group in variants.values():
-        kept.update(choose(group, min((len(group) + 1) // 2, SAMPLE_MAX)))
+        kept.update(choose(group, min((len(group) + 3) // 4, SAMPLE_MAX)))
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
 

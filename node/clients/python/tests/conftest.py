@@ -7,6 +7,7 @@ import atexit
 import inspect
 import itertools
 import os
+import random
 import re
 import shutil
 import signal
@@ -20,14 +21,16 @@ import urllib.error
 import urllib.request
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import pytest
 
 from taskstore import Store, clock
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
+
+T = TypeVar("T")
 
 TIMEOUT = 120.0
 """Upper limit for any wait in a test."""
@@ -37,6 +40,8 @@ PACKAGE = Path(__file__).parents[1]
 PROCESS = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 PORTS = itertools.cycle(range(10_000 + 1_000 * PROCESS, 11_000 + 1_000 * PROCESS))
 """Each test process has its own port range, below the ephemeral ports."""
+LONG_TESTS = re.compile(r"test_(celery(_vs_redis|_rbac)?|migration|sqs_clients)\.py")
+"""These start Celery workers or build other SDKs. A sample has a quarter of them."""
 
 
 def _install_entry_points() -> None:
@@ -167,6 +172,25 @@ def namespace(request: pytest.FixtureRequest) -> str:
     name: str = request.node.name
     prefix = "uv-" if "uvloop" in name else ""
     return (prefix + name.partition("[")[0].replace("_", "-"))[:63].strip("-")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--sample", metavar="SEED", help="run a seeded sample of the long tests, and all others")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Apply `--sample`."""
+    long = [item for item in items if LONG_TESTS.fullmatch(item.path.name)]
+    left_out = set(long) - set(sample(config, long))
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
+
+
+def sample(config: pytest.Config, tests: Sequence[T]) -> Sequence[T]:
+    """Return a quarter of the tests with `--sample`, and all of them without."""
+    if (seed := config.getoption("--sample")) is None:
+        return tests
+    return random.Random(seed).sample(tests, (len(tests) + 3) // 4)  # noqa: S311
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

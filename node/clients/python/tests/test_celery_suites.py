@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING
 
 import suites
 from brokers import RedisServer
+from conftest import sample
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    import pytest
     from conftest import Member
 
 KOMBU = """
@@ -127,13 +129,14 @@ def test_kombu_suite(tmp_path: Path, member: Member) -> None:
     run(directory, member, "t/integration/test_taskstore.py")
 
 
-def test_celery_suite(tmp_path: Path, member: Member) -> None:
+def test_celery_suite(tmp_path: Path, member: Member, pytestconfig: pytest.Config) -> None:
     directory = suites.source("celery", tmp_path)
     is_all = os.environ.get("CELERY_SUITE") == "all"
     left_out = suites.but(LEFT_OUT if is_all else {**LEFT_OUT, **LARGE})
     server = RedisServer(tmp_path / "redis")
     try:
-        words = ("-pcelery.contrib.pytest", "-k", left_out, *(ALL if is_all else PART))
+        tests = ALL if is_all else sample(pytestconfig, PART)
+        words = ("-pcelery.contrib.pytest", "-k", left_out, *tests)
         run(directory, member, *words, redis=server.port)
     finally:
         server.close()
