@@ -329,20 +329,21 @@ async fn follow_shipping(
         since: clock::now(),
         ..Shipping::default()
     };
-    let mut to = None;
+    let mut end = (None, 0);
     let mut next = Instant::now();
     loop {
         tokio::select! {
             message = stream.message() => {
                 let Some(message) = message? else { return Ok(()) };
-                let is_there = message.shipped_to.is_some();
-                to = Some(message.wall_time_ms).filter(|_| is_there).and_then(timestamp).or(to);
+                if let Some(last) = &message.shipped_to {
+                    end = (timestamp(message.wall_time_ms).or(end.0), last.index);
+                }
                 current = current.then(message, clock::now());
             }
-            () = tokio::time::sleep_until(next), if current.to != to => {}
+            () = tokio::time::sleep_until(next), if (current.to, current.to_index) != end => {}
         }
-        if Instant::now() >= next && current.to != to {
-            current.to = to;
+        if Instant::now() >= next && (current.to, current.to_index) != end {
+            (current.to, current.to_index) = end;
             next = Instant::now() + SHIPPED_EVERY;
         }
         reporter.reported(current.clone()).await;

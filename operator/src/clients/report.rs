@@ -219,7 +219,7 @@ fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
 }
 
 impl Shipping {
-    /// Applies a member's message, except for the `to` field.
+    /// Applies a member's message, except for `to` and `to_index`.
     pub fn then(self, message: v1::LogShipped, now: Timestamp) -> Self {
         let is_as_before = message.problem.is_empty() == self.problem.is_empty()
             && message.starting == self.is_starting;
@@ -227,6 +227,7 @@ impl Shipping {
         let rounded_up = |ms: u64| timestamp(ms.saturating_add(999)).filter(|_| ms > 0);
         Self {
             to: self.to,
+            to_index: self.to_index,
             is_starting: message.starting,
             problem: message.problem,
             since: if is_as_before { self.since } else { now },

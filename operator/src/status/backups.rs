@@ -43,9 +43,15 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let shipped = shipping.and_then(|report| report.to).map(Time);
     // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
     let shipped_from = shipping.and_then(|report| report.from).map(Time);
-    let recoverable_from = taken.clone().min();
+    let recoverable_from = taken.min();
+    // The times just before a backup can be restored only once the log has reached it.
+    let shipped_index = shipping.map_or(0, |report| report.to_index);
+    let reached = completed.iter().filter(|one| {
+        !policy.log_shipping || one.log_id.is_some_and(|last| last.index <= shipped_index)
+    });
+    let reached = reached.filter_map(|one| one.taken_at.clone()).max();
     // A base backup counts like any other. The end of the log is rounded down and reported late, so it can precede it.
-    let restorable = taken.chain(shipped).chain(shipped_from.clone());
+    let restorable = reached.max(shipped).max(shipped_from.clone());
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
     let reported = shipping.and_then(|report| report.gap);
     let found_by_test = || {
@@ -61,7 +67,9 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let success = completed.iter().filter_map(|one| one.completed_at.clone());
     Some(BackupStatus {
         last_success: success.max().or(old.last_success),
-        recoverable_to: restorable.chain(old.recoverable_to).max(),
+        recoverable_to: restorable
+            .max(old.recoverable_to)
+            .max(recoverable_from.clone()),
         gaps: gaps::next(known, gap, recoverable_from.as_ref()),
         recoverable_from,
         ..progress.clone()

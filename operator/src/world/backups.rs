@@ -167,6 +167,8 @@ pub struct PruneResult {
 pub struct Shipping {
     /// Store time of the last log entry in the bucket. Updated at most once a minute.
     pub to: Option<Timestamp>,
+    /// Index of that entry, or 0.
+    pub to_index: u64,
     /// No pending entry has been uploaded yet. A base backup may have to be written first.
     pub is_starting: bool,
     /// Empty while shipping works or is starting.

@@ -408,6 +408,29 @@ fn the_restore_window_never_ends_before_a_base_backup() {
     assert_eq!(backup.recoverable_to, Some(Time(base)));
 }
 
+#[test]
+fn a_backup_extends_the_restore_window_once_the_log_has_reached_it() {
+    let mut world = backed_up();
+    let ship = |world: &mut World, to_index| {
+        let request = world.objects.backups.requests.shipping.as_mut();
+        request.expect("the log is shipped").reply = Reply::Received(Shipping {
+            to_index,
+            ..Shipping::default()
+        });
+        world.run();
+        world.status().backup.unwrap().recoverable_to
+    };
+    let before = ship(&mut world, 0);
+    world.run_after(60);
+    world.create_backup("by-hand");
+    world.run();
+    let backup = world.objects.backups.objects["by-hand"].status.clone();
+    let index = backup.log_id.unwrap().index;
+    assert!(backup.taken_at > before);
+    assert_eq!(ship(&mut world, index - 1), before);
+    assert_eq!(ship(&mut world, index), backup.taken_at);
+}
+
 /// Before the log can be shipped, a member may have to write a whole backup.
 #[test]
 fn an_in_place_restore_waits_for_the_base_backup() {
