@@ -34,5 +34,7 @@ pub mod version;
 
 /// The target of the trace event after each applied entry. With it, the states of members can be compared.
 pub const APPLIED: &str = "storage::applied";
+/// The target of the trace event for each applied membership.
+pub const VOTERS: &str = "storage::voters";
 /// The target of the trace event when entries must wait for space in the log.
 pub const LOG_FULL: &str = "storage::log_full";

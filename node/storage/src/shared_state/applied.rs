@@ -49,6 +49,14 @@ impl AppliedState {
         match step.content {
             Decoded::Blank => {}
             Decoded::Membership(membership) => {
+                let sets = membership.get_joint_config().iter();
+                let sets = sets.map(|voters| Vec::from_iter(voters.iter().map(|id| id.0)));
+                tracing::trace!(
+                    target: crate::VOTERS,
+                    incarnation,
+                    index = step.log_id.index(),
+                    sets = ?Vec::from_iter(sets),
+                );
                 self.state
                     .note_members(membership.nodes().map(|(id, _)| id.0));
                 self.membership = StoredMembership::new(Some(step.log_id), membership);
@@ -71,6 +79,7 @@ impl AppliedState {
             term = step.log_id.leader_id.term,
             revision = self.state.revision(),
             hash = self.state.hash(),
+            wall_time_ms = self.state.wall_time_ms(),
             evicted_tasks = (self.state.tables().capacity)
                 .map_or(0, |row| row.evicted[state::model::Evicted::Tasks as usize]),
         );
