@@ -1,5 +1,8 @@
 //! The bucket that all sites share, and one site's connection to it.
 
+pub mod inventory;
+pub mod keys;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -50,6 +53,7 @@ impl Objects {
     }
 
     pub async fn remove(&self, path: &Path) {
+        inventory::damaged(path);
         let _ = self.content.delete(path).await;
     }
 
@@ -64,11 +68,15 @@ impl Objects {
     /// Returns the first index of each log segment in this directory of an incarnation, in order.
     pub async fn segments(&self, dir: &str) -> Vec<(u64, Path)> {
         let paths = self.under(&format!("{dir}/log")).await.into_iter();
-        let first_index = |path: &Path| path.filename()?.strip_suffix(".segment")?.parse().ok();
         paths
             .filter_map(|path| Some((first_index(&path)?, path)))
             .collect()
     }
+}
+
+/// `None` unless this is a log segment.
+fn first_index(path: &Path) -> Option<u64> {
+    path.filename()?.strip_suffix(".segment")?.parse().ok()
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -115,7 +123,9 @@ impl Connection {
     }
 
     async fn put(self, path: Path, payload: PutPayload, how: PutOptions) -> Result<PutResult> {
+        let content = Bytes::from(payload.clone());
         let put = self.objects.content.put_opts(&path, payload, how).await?;
+        inventory::written(&path, content);
         lock(&self.objects.modified).insert(path, sim_os::wall_time());
         Ok(put)
     }
@@ -166,6 +176,7 @@ impl ObjectStore for Connection {
             async move {
                 bucket.send().await?;
                 bucket.objects.content.delete(&path).await?;
+                inventory::deleted(&path);
                 Ok(path)
             }
         };

@@ -76,17 +76,6 @@ const INCIDENTS: [Fault; 10] = [
     Fault::PowerLoss,
 ];
 
-const DELAYS: [Fault; 8] = [
-    Fault::Pause,
-    Fault::Suspend,
-    Fault::Partition,
-    Fault::OneWayPartition,
-    Fault::PartialPartition,
-    Fault::SlowDisk,
-    Fault::PauseOperator,
-    Fault::SlowApiServer,
-];
-
 pub struct Faults {
     pub kubernetes: Rc<Kubernetes>,
     pub stores: [Store; 2],
@@ -173,8 +162,7 @@ impl Faults {
         history().faults.push(Injected {
             site: target.store.name,
             during: started..Duration::MAX,
-            is_bucket_outage: fault == Fault::BucketOutage,
-            delays_requests: DELAYS.contains(&fault),
+            kind: fault,
         });
         self.apply(fault, target).await;
         history().faults[number].during.end = now();

@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::bucket::keys::{self, KEY_FILE};
 use crate::checks::{Invariant, Violation};
 use crate::faults::Faults;
 use crate::kubernetes::LocalVolume;
@@ -23,9 +22,6 @@ use crate::timeline::{Milestone, reach, say};
 use crate::user::{record_origin, require_entry, seconds};
 use crate::workload::NAMESPACES;
 
-/// The mounted Secret with the encryption key.
-const KEYS_DIR: &str = "credentials/keys";
-const KEY_FILE: &str = "credentials/keys/key";
 /// Each new shipper waits for a lost key, and the operator can spend four minutes on turns that are too short for
 /// that. `BackupReady` follows the repair a minute later.
 const REPAIR_TIMEOUT: Duration = Duration::from_mins(10);
@@ -75,12 +71,6 @@ pub struct Recreation<'a> {
     pub spec: Value,
 }
 
-pub fn generate_key() {
-    let key = BASE64_STANDARD.encode([fastrand::u128(..).to_le_bytes(); 2].concat());
-    let written = fs::create_dir_all(KEYS_DIR).and_then(|()| fs::write(KEY_FILE, key));
-    written.expect("the temporary directory is writable");
-}
-
 impl Recreation<'_> {
     pub async fn run(&self, accident: Accident) -> Result<End, Violation> {
         sleep(seconds(15..40)).await;
@@ -118,7 +108,7 @@ impl Recreation<'_> {
         say!("{accident:?}");
         let before = bucket.under(&backups).await;
         match accident {
-            Accident::KeyReplaced => generate_key(),
+            Accident::KeyReplaced => keys::generate(),
             _ => {
                 for path in &before {
                     bucket.remove(path).await;

@@ -15,19 +15,18 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::checks::quorum::{Member, Members};
 use crate::checks::{self, Invariant, Violation};
 use crate::faults::{Fault, Faults};
 use crate::kubernetes::api::resource::CLUSTERS;
 use crate::kubernetes::api::{items, text};
 use crate::kubernetes::{Hardware, Kubernetes, Pod, SITES};
-use crate::recreation::{self, End, Recreation};
+use crate::recreation::{End, Recreation};
 use crate::run::{fail, history};
 use crate::store::{Store, until};
 use crate::timeline::{Milestone, reach, say};
 use crate::user::{Plan, User};
 use crate::workload::{Client, NAMESPACES, Profile};
-use crate::{admin, pick};
+use crate::{admin, bucket, pick};
 
 const FAULT_SECONDS: u64 = 150;
 /// Limits for liveness. Each starts when the step before it is complete.
@@ -49,7 +48,7 @@ pub async fn run() -> Result<(), Violation> {
     let first = &faults.stores[0];
     spawn_local(scenario.clone().watch_members());
     let spec = plan.spec(faults.kubernetes.hardware);
-    recreation::generate_key();
+    bucket::keys::generate();
     first.create(CLUSTERS, "TaskStoreCluster", first.name, spec.clone());
     for store in &faults.stores {
         spawn_local(scenario.clone().start_clients(store.clone()));
@@ -128,6 +127,8 @@ impl Scenario {
         let mut enabled = Fault::value_variants().to_vec();
         fastrand::shuffle(&mut enabled);
         enabled.truncate(pick(&[2, 4, 6, 12]));
+        // The operator must take members down often enough to meet those faults.
+        enabled.extend((fastrand::u8(..4) == 0).then_some(Fault::RollingRestart));
         let hardware = Hardware::random();
         say!("{plan:?}, {profile:?}, {hardware:?}, {enabled:?}");
         let kubernetes = Kubernetes::start(hardware);
@@ -154,7 +155,7 @@ impl Scenario {
         }
     }
 
-    /// Records which members are down. Fails if one finds an intact volume damaged.
+    /// Notes the operations. Fails if a member finds an intact volume damaged.
     async fn watch_members(self: Rc<Self>) {
         loop {
             sleep(Duration::from_secs(1)).await;
@@ -167,10 +168,6 @@ impl Scenario {
                         fail(Invariant::NoCrash.broken(format!("{} is damaged", member["pod"])));
                     }
                 }
-                let before = history().members.remove(store.name).unwrap_or_default();
-                history()
-                    .members
-                    .insert(store.name, members(store, &before));
                 match text(&object, "/status/operation/kind") {
                     "ScaleOut" | "ScaleIn" => reach(Milestone::Scaled),
                     "Replace" if object["status"]["operation"]["growth"] == true => {
@@ -352,6 +349,9 @@ impl Scenario {
                     Ok(tasks) => match tasks.values().find(|it| it.state() != TaskState::Completed)
                     {
                         Some(task) => format!("task {} is {:?}", task.id, task.state()),
+                        None if client.is_schedule_stuck().await => {
+                            "the schedule has stopped".into()
+                        }
                         None => break tasks,
                     },
                 };
@@ -370,35 +370,5 @@ impl Scenario {
             )?;
         }
         Ok(())
-    }
-}
-
-fn members(store: &Store, before: &Members) -> Members {
-    let (object, pods) = (store.object(), store.kubernetes.pods.borrow());
-    let member = |status: &Value| {
-        let (id, name) = (status["id"].as_u64()?, text(status, "/pod"));
-        let pod = pods
-            .values()
-            .find(|it| it.key.name == name && it.node.machine.is_up());
-        let container = pod.and_then(|it| it.container.as_ref());
-        let since = || {
-            before
-                .get(&id)
-                .and_then(|it| it.down_since)
-                .unwrap_or_else(now)
-        };
-        let member = Member {
-            pod: name.into(),
-            is_ready: container.is_some_and(|it| it.is_ready() && !it.is_terminating()),
-            down_since: container.is_none().then(since),
-        };
-        Some((id, member))
-    };
-    match text(&object, "/status/operation/kind") {
-        "RestoreInPlace" => Members::new(),
-        _ => items(&object["status"]["members"])
-            .iter()
-            .filter_map(member)
-            .collect(),
     }
 }

@@ -154,6 +154,8 @@ fn record(summary: &mut Summary, seed: u64, outcome: Outcome) {
     {
         summary.failures += 1;
         outcome.timeline.iter().for_each(|line| println!("{line}"));
-        println!("\nViolated: {invariant}\n  {detail}\nTo replay it: cargo sim --seed {seed}\n");
+        println!(
+            "\nViolated {invariant:?}: {invariant}\n  {detail}\nTo replay it: cargo sim --seed {seed}\n"
+        );
     }
 }

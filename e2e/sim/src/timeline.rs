@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crds::MemberId;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sim_os::Process;
 use tracing::field::Field;
@@ -55,6 +56,13 @@ pub enum Milestone {
     GrownByReplacement,
     WorkflowResumed,
     GroupThrottled,
+    TransactionBlocked,
+    StaleHolderFenced,
+    WatchCompacted,
+    TicksMissed,
+    Deduplicated,
+    LogGap,
+    LogPruned,
     Restored,
     RestoredInPlace,
     LosslessTakeover,
@@ -103,6 +111,7 @@ pub fn init(is_verbose: bool) {
     let wanted = wanted.unwrap_or_else(|| format!("info,{}", raft::QUIET));
     let traces = [
         storage::APPLIED,
+        storage::VOTERS,
         storage::LOG_FULL,
         raft::LEADING,
         raft::SETTING_VOTERS,
@@ -129,6 +138,7 @@ impl<S: Subscriber> Layer<S> for Recorder {
         };
         match target {
             storage::APPLIED => return applied(event),
+            storage::VOTERS => return voters(event),
             storage::LOG_FULL => return reach(Milestone::LogFull),
             raft::LEADING => return leading(event),
             raft::SETTING_VOTERS => return setting_voters(event, &process.name()),
@@ -153,7 +163,15 @@ impl<S: Subscriber> Layer<S> for Recorder {
 }
 
 fn applied(event: &Event<'_>) {
-    let [incarnation, index, term, revision, hash, evicted_tasks] = numbers(event);
+    let [
+        incarnation,
+        index,
+        term,
+        revision,
+        hash,
+        wall_time_ms,
+        evicted_tasks,
+    ] = numbers(event);
     if evicted_tasks > 0 {
         reach(Milestone::Evicted);
         history().evicted(incarnation as u16, evicted_tasks as usize);
@@ -163,10 +181,20 @@ fn applied(event: &Event<'_>) {
         term,
         revision,
         hash,
+        wall_time_ms: wall_time_ms as u64,
     };
     sim_os::note((index, hash));
     let agreed = history().applied((incarnation as u16, index as u64), entry, sim_os::now());
     agreed.unwrap_or_else(|violation| fail(violation));
+}
+
+fn voters(event: &Event<'_>) {
+    let [incarnation, index] = numbers(event);
+    let (applied, history) = ((index as u64, list(event)), &mut *history());
+    let newest = history.voters.entry(incarnation as u16).or_default();
+    if applied > *newest {
+        *newest = applied;
+    }
 }
 
 fn leading(event: &Event<'_>) {
@@ -177,11 +205,15 @@ fn leading(event: &Event<'_>) {
 
 fn setting_voters(event: &Event<'_>, pod: &str) {
     let site = pod.split('-').next().unwrap_or_default();
-    event.record(&mut |_: &Field, voters: &dyn fmt::Debug| {
-        let voters: Vec<u64> = serde_json::from_str(&format!("{voters:?}")).expect("a list of ids");
-        let checked = quorum::check_voters(&history(), site, &voters, sim_os::now());
-        checked.unwrap_or_else(|violation| fail(violation));
-    });
+    let checked = quorum::check_voters(&history(), site, &list(event), sim_os::now());
+    checked.unwrap_or_else(|violation| fail(violation));
+}
+
+/// Parses the event's last field.
+fn list<T: DeserializeOwned>(event: &Event<'_>) -> Vec<T> {
+    let mut last = String::new();
+    event.record(&mut |_: &Field, value: &dyn fmt::Debug| last = format!("{value:?}"));
+    serde_json::from_str(&last).expect("a list of ids")
 }
 
 fn numbers<const COUNT: usize>(event: &Event<'_>) -> [u128; COUNT] {

@@ -60,6 +60,11 @@ impl Plan {
 
     pub fn spec(self, hardware: Hardware) -> Value {
         let mut backup = json!({"destination": destination(), "allowTakeover": matches!(self, Plan::Takeover(_))});
+        backup["keep"] = json!({"count": pick(&[1, 2, 14])});
+        // A scheduled backup would repair the damage of an accident.
+        if !matches!(self, Plan::Recreate(_)) && fastrand::bool() {
+            backup["schedule"] = json!("* * * * *");
+        }
         if let Plan::Recreate(_) = self {
             backup["whenRecreated"] = json!("Restore");
             backup["allowTakeover"] = json!(fastrand::bool());

@@ -1,13 +1,22 @@
 //! Producers, workers and record users, which call a store through the real Rust client and record what it returns.
 
+mod calls;
+mod counters;
+mod locks;
+mod registers;
+mod schedules;
+mod transactions;
+mod unique_tasks;
+mod watches;
 mod workflows;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use clap::ValueEnum;
+use futures::future::{OptionFuture, join_all};
 use sim_os::now;
-use taskstore_api::v1::{self, condition, effect};
-use taskstore_api::{CallError, TaskStoreClient};
+use taskstore_api::{CallError, TaskStoreClient, v1};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -19,9 +28,20 @@ use crate::timeline::{Milestone, reach};
 
 pub const NAMESPACES: &[&str] = &["billing", "mail"];
 const QUEUES: [&str; 2] = ["plain", "fifo"];
-const KEYS: [&str; 2] = ["x", "y"];
 const LEASE_SECONDS: [u64; 3] = [2, 10, 60];
 const PROGRESS_MS_MAX: u64 = 4_000;
+
+/// What clients do besides plain tasks and records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Workload {
+    Counters,
+    Locks,
+    Schedules,
+    Transactions,
+    UniqueTasks,
+    Watches,
+    Workflows,
+}
 
 /// What a seed chooses about the load.
 #[derive(Debug, Clone, Copy)]
@@ -33,11 +53,16 @@ pub struct Profile {
     reports_progress: bool,
     has_idle_periods: bool,
     duplicates_requests: bool,
+    /// More would slow a run down, and crowd each other out of a small budget.
+    workloads: [Workload; 3],
 }
 
 impl Profile {
     pub fn random() -> Profile {
+        let mut workloads = Workload::value_variants().to_vec();
+        fastrand::shuffle(&mut workloads);
         Profile {
+            workloads: std::array::from_fn(|at| workloads[at]),
             pause_ms_max: pick(&[600, 3_000, 3_000, 8_000]),
             payload_bytes_max: pick(&[64, 8 << 10]),
             reports_progress: fastrand::u8(..3) == 0,
@@ -72,16 +97,28 @@ impl Client {
         }
         let incarnation = self.client.incarnation();
         history().configured_in.entry(key).or_insert(incarnation);
-        let new_work =
-            async { tokio::join!(self.produce(), self.use_records(), self.run_workflows()) };
+        let workloads = self.profile.workloads;
+        let others = join_all(workloads.map(|it| self.repeat(it)));
+        let watch =
+            OptionFuture::from(workloads.contains(&Workload::Watches).then(|| self.watch()));
+        let new_work = async { tokio::join!(self.produce(), self.use_records(), others, watch) };
         tokio::join!(self.finishing.run_until_cancelled(new_work), self.work());
     }
 
-    /// Without writes, which would fail and move it, a client stays with a member that has lost its quorum.
-    pub async fn only_read(self) {
-        while !self.finishing.is_cancelled() {
+    /// Each round has a name of its own, and may end at any error.
+    async fn repeat(&self, workload: Workload) {
+        for number in 0.. {
             self.pause().await;
-            let _ = self.read(pick(&KEYS)).await;
+            let name = &format!("{}-{workload:?}-{number}", self.name);
+            let _ = match workload {
+                Workload::Counters => self.count(name).await,
+                Workload::Locks => self.hold_lock(name).await,
+                Workload::Schedules => self.follow_schedule().await,
+                Workload::Transactions => self.process_order(name).await,
+                Workload::UniqueTasks => self.create_unique(name).await,
+                Workload::Watches => self.change_watched(name).await,
+                Workload::Workflows => self.run_workflow(name).await,
+            };
         }
     }
 
@@ -274,96 +311,6 @@ impl Client {
                 return;
             }
         }
-    }
-
-    async fn use_records(&self) {
-        for number in 0.. {
-            self.pause().await;
-            let key = pick(&KEYS);
-            let Ok(version) = self.read(key).await else {
-                continue;
-            };
-            if fastrand::bool() {
-                let value = format!("{}-{number}", self.name);
-                let _ = self
-                    .write(key, value, fastrand::bool().then_some(version))
-                    .await;
-            }
-        }
-    }
-
-    async fn read(&self, key: &'static str) -> Result<u64, CallError> {
-        let request = v1::GetRecordsRequest {
-            namespace: self.namespace.into(),
-            keys: vec![key.into()],
-            min_revision: None,
-        };
-        let sent = now();
-        let mut found = self.client.call(request).await?;
-        let record = found.records.pop().unwrap_or_default();
-        let (value, version) = (
-            String::from_utf8_lossy(&record.value).into(),
-            record.revision,
-        );
-        self.record(
-            sent,
-            found.revision,
-            Response::Read {
-                key,
-                value,
-                version,
-            },
-        );
-        Ok(version)
-    }
-
-    async fn write(
-        &self,
-        key: &'static str,
-        value: String,
-        replaced: Option<u64>,
-    ) -> Result<(), CallError> {
-        let is = |revision| v1::Condition {
-            condition: Some(condition::Condition::Record(v1::RecordIs {
-                key: key.into(),
-                revision,
-            })),
-        };
-        let put = v1::Put {
-            key: key.into(),
-            value: value.clone().into(),
-            ttl_ms: 0,
-        };
-        let request = v1::WriteRequest {
-            namespace: self.namespace.into(),
-            conditions: replaced.map(is).into_iter().collect(),
-            effects: vec![v1::Effect {
-                effect: Some(effect::Effect::Put(put)),
-            }],
-            ..Default::default()
-        };
-        let sent = now();
-        let written = self.client.write(request).await?;
-        if written.done {
-            self.record(
-                sent,
-                written.revision,
-                Response::Wrote {
-                    key,
-                    value,
-                    replaced,
-                },
-            );
-        }
-        Ok(())
-    }
-
-    /// Reads every record, so that the history shows a lost write.
-    pub async fn read_records(&self) -> Result<(), CallError> {
-        for key in KEYS {
-            self.read(key).await?;
-        }
-        Ok(())
     }
 
     pub async fn tasks(&self) -> Result<BTreeMap<String, v1::Task>, CallError> {

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use crds::MemberId;
 
-use super::quorum::Members;
+use super::quorum::Member;
+use super::restorable::Archive;
 use super::{Invariant, Violation};
+use crate::faults::Fault;
 
 #[derive(Default)]
 pub struct History {
@@ -15,6 +17,8 @@ pub struct History {
     pub calls: Vec<Call>,
     /// When a worker first tried to settle a task, by task id and lease token.
     pub settles_sent: BTreeMap<(String, u64), Duration>,
+    /// When the holder of a lock tried to release it, by lease token.
+    pub releases_sent: BTreeMap<u64, Duration>,
     /// The incarnation that first got the queue settings, by store and namespace.
     pub configured_in: BTreeMap<(&'static str, &'static str), u16>,
     /// The creates that were rejected with QUEUE_FULL, by task id, and when.
@@ -35,16 +39,18 @@ pub struct History {
     pub origins: BTreeMap<u16, Origin>,
     /// In the order in which they began.
     pub faults: Vec<Injected>,
-    /// By site, as of the last second.
-    pub members: BTreeMap<&'static str, Members>,
+    /// By the name of their pod.
+    pub members: BTreeMap<String, Member>,
+    /// The index and the voter sets of each incarnation's last applied membership.
+    pub voters: BTreeMap<u16, (u64, Vec<Vec<u64>>)>,
+    /// By incarnation.
+    pub archives: BTreeMap<u16, Archive>,
 }
 
 pub struct Injected {
     pub site: &'static str,
     pub during: Range<Duration>,
-    pub is_bucket_outage: bool,
-    /// It can hold up the operator, or its requests.
-    pub delays_requests: bool,
+    pub kind: Fault,
 }
 
 #[derive(Debug, Clone)]
@@ -80,6 +86,13 @@ pub enum Response {
         /// The revision that a compare-and-set required.
         replaced: Option<u64>,
     },
+    /// An acquire or an extend. The call's revision is the lease token.
+    Locked {
+        lease: Duration,
+    },
+    WroteLocked {
+        token: u64,
+    },
     Read {
         key: &'static str,
         value: String,
@@ -94,6 +107,7 @@ pub struct Entry {
     pub term: u64,
     pub revision: u64,
     pub hash: u128,
+    pub wall_time_ms: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -189,6 +203,21 @@ impl History {
 
     pub fn entry(&self, incarnation: u16, index: u64) -> Option<Entry> {
         self.entries.get(&(incarnation, index)).copied()
+    }
+
+    /// The index and time of each entry that advanced the store's clock.
+    pub fn entry_times(&self, incarnation: u16) -> impl Iterator<Item = (u64, u64)> {
+        let entries = self
+            .entries
+            .range((incarnation, 0)..=(incarnation, u64::MAX));
+        let pairs = entries.clone().zip(entries.skip(1));
+        pairs.filter_map(|((_, before), ((_, index), entry))| {
+            (entry.wall_time_ms > before.wall_time_ms).then_some((*index, entry.wall_time_ms))
+        })
+    }
+
+    pub fn has_clock_jumped(&self) -> bool {
+        self.faults.iter().any(|it| it.kind == Fault::ClockJump)
     }
 
     /// The earliest time at which the call can have taken effect.

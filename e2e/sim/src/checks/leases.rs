@@ -7,7 +7,7 @@ use super::history::{Call, History, Response};
 use super::{Invariant, Violation};
 
 /// A process's clock lags true time by up to the scheduler's jitter.
-const TOLERANCE: Duration = Duration::from_millis(100);
+pub const TOLERANCE: Duration = Duration::from_millis(100);
 
 pub fn check(history: &History) -> Result<(), Violation> {
     let mut deliveries = BTreeMap::<(u16, &String, u64), (&Call, Duration)>::new();

@@ -4,9 +4,11 @@ pub mod history;
 mod isolation;
 mod leases;
 mod ledger;
+mod locks;
 mod ownership;
 pub mod quorum;
 mod records;
+pub mod restorable;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +34,18 @@ pub enum Invariant {
     Lease,
     #[display("records are linearizable")]
     Linearizability,
+    #[display("an add is applied once, and a follower read sees it")]
+    Counters,
+    #[display("a transaction over tasks and records has all its effects or none")]
+    Atomicity,
+    #[display("a lock has one holder, and an earlier holder cannot write under it")]
+    Locks,
+    #[display("a watch reports every changed record, in order")]
+    Watches,
+    #[display("a schedule creates one task per tick, or one for all ticks that it has missed")]
+    Schedules,
+    #[display("a unique key has at most one unfinished task")]
+    UniqueTasks,
     #[display("all copies of a store have the same state at the same log index")]
     Agreement,
     #[display("a term has at most one leader")]
@@ -44,6 +58,14 @@ pub enum Invariant {
     SingleOwner,
     #[display("no action of the operator costs a store its quorum")]
     Quorum,
+    #[display("no eviction that the disruption budget allows costs a store its quorum")]
+    DisruptionBudget,
+    #[display("a backup with a manifest has all its parts")]
+    WholeBackups,
+    #[display("retention keeps the newest backups, and the log after them")]
+    Retention,
+    #[display("every point that status or the heartbeat calls restorable is in the bucket")]
+    RestoreWindow,
     #[display("a restored or recreated store has the newest data in the bucket, or is stalled")]
     Recovery,
     #[display(
@@ -95,6 +117,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
         ledger::check_rejections,
         ledger::check_order,
         leases::check,
+        locks::check,
         records::check,
         records::check_freshness,
         ownership::check_single_owner,

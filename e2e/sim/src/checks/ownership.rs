@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::history::{Call, History};
 use super::{Invariant, Violation};
+use crate::faults::Fault;
 
 /// A primary that cannot reach the bucket keeps serving, as documented. Afterwards it gets this long to find its
 /// successor: a retry and a poll.
@@ -36,7 +37,7 @@ fn is_cut_off(history: &History, call: &Call, at: Duration) -> bool {
     let has_had = |within, only_outages: bool| {
         let mut faults = history.faults.iter().filter(|it| it.site == call.store);
         faults.any(|it| {
-            (it.is_bucket_outage || !only_outages)
+            (it.kind == Fault::BucketOutage || !only_outages)
                 && (it.during.start..it.during.end.saturating_add(within)).contains(&at)
         })
     };

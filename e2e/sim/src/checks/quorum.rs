@@ -1,28 +1,47 @@
-//! The operator neither changes the voters nor stops one if that leaves the store without a quorum.
+//! The operator neither changes the voters, stops one nor allows an eviction if that leaves the store without a quorum.
+//!
+//! The voters come from the applied log, and their health from the kubelets, so neither relies on the store's status.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
+
+use crds::{MemberId, names};
 
 use super::history::History;
 use super::{Invariant, Violation};
+use crate::faults::Fault;
 
 /// The operator cannot know of a failure sooner.
 const DETECTION: Duration = Duration::from_secs(10);
+/// Under these faults, a request of the operator can rest on what it knew much earlier.
+const OPERATOR_DELAYS: [Fault; 2] = [Fault::PauseOperator, Fault::SlowApiServer];
+/// These also hold up a request to the leader.
+const LEADER_DELAYS: [Fault; 6] = [
+    Fault::Pause,
+    Fault::Suspend,
+    Fault::Partition,
+    Fault::OneWayPartition,
+    Fault::PartialPartition,
+    Fault::SlowDisk,
+];
 
-/// A store's members by id. Empty while the store is being replaced, which stops all of them.
-pub type Members = BTreeMap<u64, Member>;
-
-pub struct Member {
-    pub pod: String,
-    pub is_ready: bool,
-    pub down_since: Option<Duration>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Member {
+    Running {
+        is_ready: bool,
+    },
+    Down {
+        since: Duration,
+    },
+    /// By the operator, which needs no time to know that.
+    Stopped,
 }
 
-/// Members are sampled once a second, but the operator can act on a restart sooner.
-pub fn record_start(history: &mut History, pod: &str) {
-    let members = history.members.values_mut().flat_map(Members::values_mut);
-    for member in members.filter(|it| it.pod == pod) {
-        member.down_since = None;
+/// A member that stays down keeps its cause and its time.
+pub fn record(history: &mut History, pod: &str, member: Member) {
+    match (history.members.get(pod), member) {
+        (Some(Member::Down { .. } | Member::Stopped), Member::Down { .. }) => {}
+        _ => drop(history.members.insert(pod.into(), member)),
     }
 }
 
@@ -33,43 +52,81 @@ pub fn check_voters(
     voters: &[u64],
     now: Duration,
 ) -> Result<(), Violation> {
-    let up = voters
-        .iter()
-        .filter(|it| may_be_up(history, site, **it, now));
-    match 2 * up.count() > voters.len() {
-        true => Ok(()),
-        false => {
-            Err(Invariant::Quorum.broken(format!("most of the new voters {voters:?} are down")))
-        }
+    let voters = pods(site, voters);
+    let up = voters.iter().filter(|it| may_be_up(history, it, now));
+    if up.count() > voters.len() / 2 || has_had(history, &LEADER_DELAYS, now) {
+        return Ok(());
     }
+    Err(Invariant::Quorum.broken(format!("most of the new voters {voters:?} are down")))
 }
 
 /// Checks the deletion of a pod. With fewer than three voters, every restart costs the quorum.
 pub fn check_stop(
     history: &History,
     site: &str,
-    voters: &[u64],
     pod: &str,
     now: Duration,
 ) -> Result<(), Violation> {
-    let mut members = history.members.get(site).into_iter().flatten();
-    let up = voters
+    if history.members.get(pod) != Some(&Member::Running { is_ready: true }) {
+        return Ok(());
+    }
+    for voters in voter_sets(history, site).filter(|it| it.len() >= 3 && it.contains(pod)) {
+        let others = voters
+            .iter()
+            .filter(|it| *it != pod && may_be_up(history, it, now));
+        let others = Vec::from_iter(others);
+        if others.len() <= voters.len() / 2 {
+            let detail = format!("the deletion of {pod} leaves {others:?} of {voters:?}");
+            return Err(Invariant::Quorum.broken(detail));
+        }
+    }
+    Ok(())
+}
+
+/// Checks a disruption budget that lets a drain evict any `allowed` of the `ready` pods.
+pub fn check_budget(
+    history: &History,
+    site: &str,
+    ready: &[&str],
+    allowed: usize,
+) -> Result<(), Violation> {
+    for voters in voter_sets(history, site) {
+        let up = ready.iter().filter(|pod| voters.contains(**pod)).count();
+        let evicted = allowed.min(up);
+        if evicted > 0 && up - evicted <= voters.len() / 2 {
+            let detail =
+                format!("{allowed} of {ready:?} may be evicted, and the voters are {voters:?}");
+            return Err(Invariant::DisruptionBudget.broken(detail));
+        }
+    }
+    Ok(())
+}
+
+/// Joint consensus needs a quorum in each of its two sets.
+fn voter_sets(history: &History, site: &str) -> impl Iterator<Item = BTreeSet<String>> {
+    let sets = history.voters.values().flat_map(|(_, sets)| sets);
+    sets.map(move |voters| pods(site, voters))
+}
+
+fn pods(site: &str, members: &[u64]) -> BTreeSet<String> {
+    members
         .iter()
-        .filter(|id| may_be_up(history, site, **id, now));
-    let is_serving = members.any(|(id, it)| voters.contains(id) && it.pod == pod && it.is_ready);
-    match is_serving && voters.len() >= 3 && up.count() == voters.len() / 2 + 1 {
-        true => Err(Invariant::Quorum.broken(format!("the quorum needed the deleted pod {pod}"))),
-        false => Ok(()),
+        .map(|id| names::pod(site, MemberId(*id)))
+        .collect()
+}
+
+/// Whether the operator may take the member for a live one.
+fn may_be_up(history: &History, pod: &str, now: Duration) -> bool {
+    match history.members.get(pod) {
+        Some(Member::Running { .. }) => true,
+        Some(Member::Down { since }) => {
+            now < *since + DETECTION || has_had(history, &OPERATOR_DELAYS, now)
+        }
+        Some(Member::Stopped) | None => false,
     }
 }
 
-/// Whether the operator may take the member for a live one. A delayed request rests on what it knew earlier.
-fn may_be_up(history: &History, site: &str, member: u64, now: Duration) -> bool {
-    let mut delays = history.faults.iter().filter(|it| it.delays_requests);
-    let down_since = history
-        .members
-        .get(site)
-        .and_then(|all| all.get(&member)?.down_since);
-    down_since.is_none_or(|since| now < since + DETECTION)
-        || delays.any(|it| now < it.during.end.saturating_add(DETECTION))
+fn has_had(history: &History, kinds: &[Fault], now: Duration) -> bool {
+    let mut faults = history.faults.iter().filter(|it| kinds.contains(&it.kind));
+    faults.any(|it| now < it.during.end.saturating_add(DETECTION))
 }

@@ -6,7 +6,10 @@ use std::time::Duration;
 use crds::MemberId;
 
 use super::history::{Call, Entry, History, Injected, Origin, Response};
-use super::{Invariant, check, check_tasks, quorum};
+use super::quorum::{self, Member};
+use super::restorable::{self, Archive, Backup};
+use super::{Invariant, check, check_tasks};
+use crate::faults::Fault;
 
 const FIRST: u64 = 1 << 48;
 const SECOND: u64 = 2 << 48;
@@ -178,10 +181,13 @@ fn an_old_primary_may_serve_only_without_the_bucket() {
     let mut both = taken_over(both, FIRST, false);
     assert_eq!(broken(&both), Some(Invariant::SingleOwner));
     let until = |second, is_bucket_outage| Injected {
-        delays_requests: false,
         site: "east",
         during: Duration::ZERO..Duration::from_secs(second),
-        is_bucket_outage,
+        kind: if is_bucket_outage {
+            Fault::BucketOutage
+        } else {
+            Fault::Kill
+        },
     };
     for (faults, is_excused) in [
         (vec![until(55, true)], true),
@@ -246,6 +252,7 @@ fn members_agree_on_the_state_at_an_index() {
             term,
             revision,
             hash,
+            wall_time_ms: 0,
         };
         history.applied((1, index), entry, Duration::ZERO).is_ok()
     };
@@ -277,26 +284,141 @@ fn a_term_has_one_leader_that_commits_before_it_changes_the_membership() {
         term: 5,
         revision: FIRST,
         hash: 0,
+        wall_time_ms: 0,
     };
     history.applied((1, 9), entry, Duration::ZERO).unwrap();
     assert_eq!(leading(history, (1, 1), 5), None);
 }
 
 #[test]
+fn a_lock_excludes_and_fences_other_holders() {
+    let locked = || Response::Locked {
+        lease: Duration::from_secs(10),
+    };
+    let second_holder = |at, written| {
+        let write = Response::WroteLocked { token: FIRST };
+        history(vec![
+            (0, FIRST, locked()),
+            (at, FIRST + 2, locked()),
+            (at, FIRST + written, write),
+        ])
+    };
+    assert_eq!(broken(&second_holder(10, 1)), None);
+    assert_eq!(broken(&second_holder(10, 3)), Some(Invariant::Locks));
+    let mut early = second_holder(5, 1);
+    assert_eq!(broken(&early), Some(Invariant::Locks));
+    early.releases_sent.insert(FIRST, Duration::from_secs(5));
+    assert_eq!(broken(&early), None);
+}
+
+const READY: Member = Member::Running { is_ready: true };
+const DOWN: Member = Member::Down {
+    since: Duration::ZERO,
+};
+const PODS: [&str; 3] = ["east-1-1", "east-1-2", "east-1-3"];
+
+fn three_voters() -> History {
+    let mut history = History::default();
+    let voters = [1, 2, 3].map(|number| MemberId::new(1, number).0);
+    history.voters.insert(1, (0, vec![voters.into()]));
+    history.members = PODS.map(|pod| (pod.into(), READY)).into();
+    history
+}
+
+#[test]
 fn a_voter_counts_as_up_as_soon_as_it_restarts() {
-    let down = |id| quorum::Member {
-        pod: format!("east-1-{id}"),
-        is_ready: false,
-        down_since: Some(Duration::ZERO),
+    let history = &mut three_voters();
+    let voters = [1, 2].map(|number| MemberId::new(1, number).0);
+    let mut may_change = |member| {
+        quorum::record(history, PODS[0], member);
+        quorum::check_voters(history, "east", &voters, Duration::from_secs(20)).is_ok()
     };
-    let history = &mut History::default();
-    let members = [1, 2].map(|id| (id, down(id)));
-    history.members.insert("east", members.into());
-    let mut start = |pod| {
-        quorum::record_start(history, pod);
-        let checked = quorum::check_voters(history, "east", &[1, 2], Duration::from_secs(20));
-        checked.err().map(|it| it.invariant)
+    assert!(!may_change(DOWN));
+    assert!(may_change(Member::Running { is_ready: false }));
+}
+
+#[test]
+fn the_operator_knows_of_its_own_stops_at_once_and_of_failures_later() {
+    for (states, second, may_stop) in [
+        (&[DOWN][..], 5, true),
+        (&[DOWN], 20, false),
+        (&[Member::Stopped, DOWN], 5, false),
+        (&[Member::Stopped, READY], 20, true),
+    ] {
+        let history = &mut three_voters();
+        states
+            .iter()
+            .for_each(|it| quorum::record(history, PODS[0], *it));
+        let checked = quorum::check_stop(history, "east", PODS[1], Duration::from_secs(second));
+        assert_eq!(checked.is_ok(), may_stop, "{states:?} at {second}");
+    }
+}
+
+#[test]
+fn evictions_leave_a_quorum() {
+    for (ready, allowed, is_safe) in [(3, 1, true), (3, 2, false), (2, 1, false), (1, 0, true)] {
+        let checked = quorum::check_budget(&three_voters(), "east", &PODS[..ready], allowed);
+        assert_eq!(checked.is_ok(), is_safe, "{allowed} of {ready}");
+    }
+}
+
+/// Checks backups at 10, 20 and 40, of which two are kept, with the log up to 30. An entry's time is its index.
+fn bucket_after(change: impl FnOnce(&mut Archive)) -> Option<Invariant> {
+    let (mut history, mut archive) = (History::default(), Archive::default());
+    for index in 1..50 {
+        let entry = Entry {
+            term: 1,
+            revision: FIRST,
+            hash: 0,
+            wall_time_ms: index,
+        };
+        history.applied((1, index), entry, Duration::ZERO).unwrap();
+    }
+    for index in [10, 20, 40] {
+        let (manifest, part) = (format!("manifest-{index}"), format!("part-{index}"));
+        archive.objects.extend([manifest.clone(), part.clone()]);
+        archive.backups.insert(
+            manifest,
+            Backup {
+                index,
+                parts: vec![part],
+                is_requested: true,
+            },
+        );
+    }
+    archive.segments = [("log-11".into(), 11..=17), ("log-18".into(), 18..=30)].into();
+    archive.objects.extend(archive.segments.keys().cloned());
+    (archive.promise.keep_count, archive.promise.to_ms) = (2, 30);
+    change(&mut archive);
+    history.archives.insert(1, archive);
+    restorable::check(&history, 1).err().map(|it| it.invariant)
+}
+
+#[test]
+fn only_expired_objects_may_be_deleted() {
+    for (path, expected) in [
+        ("manifest-10", None),
+        ("log-11", None),
+        ("part-10", Some(Invariant::WholeBackups)),
+        ("log-18", Some(Invariant::Retention)),
+        ("manifest-40", Some(Invariant::Retention)),
+    ] {
+        assert_eq!(
+            bucket_after(|it| assert!(it.objects.remove(path))),
+            expected,
+            "{path}"
+        );
+    }
+}
+
+#[test]
+fn the_restore_window_lists_its_gaps() {
+    let wrong = Some(Invariant::RestoreWindow);
+    assert_eq!(bucket_after(|it| it.shipped = 41), wrong);
+    assert_eq!(bucket_after(|it| it.promise.to_ms = 40), wrong);
+    let with_gap = |it: &mut Archive| {
+        it.promise.to_ms = 40;
+        it.promise.gaps_ms.push(30..=40);
     };
-    assert_eq!(start("east-1-2"), Some(Invariant::Quorum));
-    assert_eq!(start("east-1-1"), None);
+    assert_eq!(bucket_after(with_gap), None);
 }

@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use super::api::resource::{BUDGETS, NODES, PODS, PVCS, SERVICES};
 use super::api::{Key, Object, is_deleting, items, text};
 use super::{Kubernetes, bytes};
+use crate::checks::quorum;
 use crate::disk::Volume;
+use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach};
 
 const ZONES: usize = 3;
@@ -54,7 +56,7 @@ impl Kubernetes {
         }
     }
 
-    /// Binds a member's pod and its PVC to a node. The pods of restore tests have no PVC, and stay pending.
+    /// Binds a member's pod and its PVC to a node.
     fn schedule(&self, pod: &Value) -> Option<()> {
         let key = Key::of(PODS, pod);
         pod["spec"]["nodeName"].is_null().then_some(())?;
@@ -119,16 +121,20 @@ impl Kubernetes {
         for budget in self.api().list(BUDGETS) {
             let selector = &budget["spec"]["selector"]["matchLabels"];
             let selected = || pods.iter().filter(|pod| matches(pod, selector));
-            let healthy = selected().filter(|pod| is_ready(pod)).count() as u64;
+            let ready = selected().filter(|pod| is_ready(pod));
+            let ready = Vec::from_iter(ready.map(|pod| text(pod, "/metadata/name")));
             let desired = budget["spec"]["minAvailable"].as_u64().unwrap_or(0);
+            let allowed = ready.len().saturating_sub(desired as usize);
             let status = json!({
                 "observedGeneration": budget["metadata"]["generation"],
                 "expectedPods": selected().count(),
-                "currentHealthy": healthy,
+                "currentHealthy": ready.len(),
                 "desiredHealthy": desired,
-                "disruptionsAllowed": healthy.saturating_sub(desired),
+                "disruptionsAllowed": allowed,
             });
             let key = Key::of(BUDGETS, &budget);
+            let checked = quorum::check_budget(&history(), &key.namespace, &ready, allowed);
+            checked.unwrap_or_else(|violation| fail(violation));
             let _ = self.api().patch(&key, &json!({"status": status}));
         }
     }

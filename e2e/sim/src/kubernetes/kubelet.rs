@@ -14,7 +14,8 @@ use super::api::resource::PODS;
 use super::api::{Key, is_deleting, text};
 use super::container::Container;
 use super::{Kubernetes, Node, Resize, bytes};
-use crate::checks::{Invariant, quorum};
+use crate::checks::Invariant;
+use crate::checks::quorum::{self, Member};
 use crate::disk::Volume;
 use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach, say};
@@ -64,6 +65,7 @@ impl Kubernetes {
             let Some(pod) = pods.get_mut(uid) else {
                 continue;
             };
+            pod.record(&object);
             if let Some(since) = pod.node.down_since.get() {
                 if let Some(status) = pod.reported.filter(|_| now() > since + NODE_GRACE) {
                     let is_ready = false;
@@ -132,7 +134,7 @@ impl Kubernetes {
         pod.container = Container::start(self, pod, ip, object);
         if pod.container.is_some() {
             pod.starts += 1;
-            quorum::record_start(&mut history(), &pod.key.name);
+            pod.record(object);
         }
     }
 
@@ -168,6 +170,18 @@ impl Kubernetes {
 }
 
 impl Pod {
+    fn record(&self, object: &Value) {
+        let member = match &self.container {
+            Some(it) if it.process.state() == State::Running && !is_deleting(object) => {
+                Member::Running {
+                    is_ready: it.is_ready(),
+                }
+            }
+            _ => Member::Down { since: now() },
+        };
+        quorum::record(&mut history(), &self.key.name, member);
+    }
+
     fn status(&self) -> Status {
         Status {
             memory_limit: self.memory_limit.as_ref().map(MemoryLimit::get),

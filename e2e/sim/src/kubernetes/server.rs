@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crds::names;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use http::{Method, Request, Response, StatusCode};
@@ -15,9 +16,10 @@ use serde_json::{Value, json};
 use sim_os::{Process, now, sleep};
 
 use super::api::resource::{CLUSTERS, PODS, PVCS};
-use super::api::{Api, Key, Rejection, items, text};
+use super::api::{Api, Key, Rejection, text};
 use super::{Growth, Resize};
-use crate::checks::quorum;
+use crate::bucket::inventory;
+use crate::checks::quorum::{self, Member};
 use crate::lock;
 use crate::run::{fail, history};
 use crate::timeline::say;
@@ -112,6 +114,10 @@ impl Server {
                 return Ok(json!({"metadata": {"resourceVersion": version}, "items": items}));
             }
             Method::GET => return Ok(json!(api.get(&key).ok_or(Rejection::NotFound)?)),
+            // Restore tests are not simulated, and a pending one would hold up retention.
+            Method::POST if body["metadata"]["name"] == names::drill(self.site) => {
+                Err(Rejection::Forbidden)
+            }
             Method::POST => {
                 let name = text(&body, "/metadata/name").to_owned();
                 api.create(&Key { name, ..key }, body)
@@ -144,19 +150,17 @@ impl Server {
             Method::DELETE => {
                 let deleted = api.delete(&key, &body["preconditions"]);
                 if deleted.is_ok() && key.resource == PODS {
-                    // The history samples once a second, and a restart may follow a change of voters sooner.
-                    let store = api.get(&Key::new(CLUSTERS, self.site, self.site));
-                    let members = store.iter().flat_map(|it| items(&it["status"]["members"]));
-                    let voters = members.filter(|it| it["role"] == "Voter");
-                    let voters = Vec::from_iter(voters.filter_map(|it| it["id"].as_u64()));
-                    let checked =
-                        quorum::check_stop(&history(), self.site, &voters, &key.name, now());
-                    checked.unwrap_or_else(|violation| fail(violation));
+                    self.check_stop(&key.name);
                 }
                 deleted
             }
             _ => unreachable!("the operator sends no {method} request"),
         };
+        if let Ok(object) = &written
+            && object["kind"] == "TaskStoreCluster"
+        {
+            inventory::promised(object);
+        }
         let is_last = lock(&self.health).crash_after_writes.take_if(|left| {
             *left -= 1;
             *left == 0
@@ -166,6 +170,16 @@ impl Server {
             Process::current().kill();
         }
         Ok(json!(written?))
+    }
+
+    /// An in-place restore stops all members.
+    fn check_stop(&self, pod: &str) {
+        let store = self.api.get(&Key::new(CLUSTERS, self.site, self.site));
+        if store.is_some_and(|it| it["status"]["operation"]["kind"] != "RestoreInPlace") {
+            let checked = quorum::check_stop(&history(), self.site, pod, now());
+            checked.unwrap_or_else(|violation| fail(violation));
+        }
+        quorum::record(&mut history(), pod, Member::Stopped);
     }
 
     fn watch(&self, key: Key, query: BTreeMap<String, String>) -> BoxStream<'static, Value> {

@@ -9,7 +9,6 @@ use taskstore_api::{CallError, Steps};
 
 use super::Client;
 use crate::checks::Invariant;
-use crate::pick;
 use crate::run::fail;
 use crate::timeline::{Milestone, reach};
 
@@ -20,14 +19,7 @@ const PERIOD: Duration = Duration::from_secs(86_400);
 const ROUNDS: usize = 8;
 
 impl Client {
-    pub(super) async fn run_workflows(&self) {
-        for number in 0.. {
-            self.pause().await;
-            let _ = self.run_workflow(&format!("{}-w{number}", self.name)).await;
-        }
-    }
-
-    async fn run_workflow(&self, name: &str) -> Result<(), CallError> {
+    pub(super) async fn run_workflow(&self, name: &str) -> Result<(), CallError> {
         let rules = Some(v1::QueueRules {
             group_starts_max: STARTS_MAX,
             keep_payloads: true,
@@ -71,7 +63,9 @@ impl Client {
         };
         for _ in 0..ROUNDS {
             self.pause().await;
-            let _ = self.work_on_step().await;
+            if let Ok(Some(lease)) = self.claim_briefly(QUEUE).await {
+                let _ = self.settle_somehow(lease).await;
+            }
             let read = v1::GetWorkflowRequest {
                 namespace: namespace.clone(),
                 id: id.clone(),
@@ -84,50 +78,6 @@ impl Client {
             }
         }
         act(v1::Action::Delete).await.map(drop)
-    }
-
-    async fn work_on_step(&self) -> Result<(), CallError> {
-        let namespace = self.namespace.to_owned();
-        let claim = v1::ClaimRequest {
-            namespace: namespace.clone(),
-            queues: vec![QUEUE.into()],
-            lease_ms: 2_000,
-            ..Default::default()
-        };
-        for claimed in self.client.claim(claim).await?.tasks {
-            let (id, lease_token) = (claimed.task.unwrap_or_default().id, claimed.lease_token);
-            let lease = Some(v1::Lease {
-                namespace: namespace.clone(),
-                id,
-                lease_token,
-                ..Default::default()
-            });
-            match pick(&[
-                "complete", "complete", "complete", "fail", "discard", "crash",
-            ]) {
-                "complete" => {
-                    _ = self
-                        .client
-                        .complete(v1::CompleteRequest {
-                            lease,
-                            ..Default::default()
-                        })
-                        .await?
-                }
-                "crash" => {}
-                how => {
-                    _ = self
-                        .client
-                        .fail(v1::FailRequest {
-                            lease,
-                            discard: how == "discard",
-                            ..Default::default()
-                        })
-                        .await?
-                }
-            }
-        }
-        Ok(())
     }
 }
 
