@@ -1,5 +1,6 @@
 # Bugs that the simulator must find. `cargo verify planted` makes these edits in a copy of the workspace. `BUG` becomes
-# a condition that holds while the bug is selected, so one build serves all of them.
+# a condition that holds while the bug is selected, so one build serves all of them. `violates` names the invariant
+# whose check must find it.
 - name: ack-before-sync
   edits:
     - file: node/storage/src/log/writer.rs
@@ -104,3 +105,92 @@
     - file: operator/src/plan/init/start/decision.rs
       find: match newer.is_empty() {
       replace: match newer.is_empty() || BUG {
+
+- name: resent-add-applied-again
+  violates: Counters
+  edits:
+    - file: node/state/src/commands/transaction/execute.rs
+      find: if !is_stored {
+      replace: if !is_stored || BUG && matches!(write.effects[..], [Effect::Add(_)]) {
+
+- name: blocked-transaction-partly-applied
+  violates: Atomicity
+  edits:
+    - file: node/state/src/commands/transaction/execute.rs
+      find: Err(EffectError::Blocked(key)) => _ = blocked.insert(key),
+      replace: |
+        Err(EffectError::Blocked(_)) if BUG && index > 0 => plans.push(PlannedEffect::Nothing),
+        Err(EffectError::Blocked(key)) => _ = blocked.insert(key),
+
+- name: stale-lock-token-accepted
+  violates: Locks
+  edits:
+    - file: node/state/src/commands/transaction/context.rs
+      find: lease.token == token.0
+      replace: lease.token == token.0 || BUG
+
+- name: watch-skips-deletes
+  violates: Watches
+  edits:
+    - file: node/state/src/query/records.rs
+      find: (row.removed || row.is_live(&self.tables.meta))
+      replace: (if row.removed { !BUG } else { row.is_live(&self.tables.meta) })
+
+- name: set-postpones-tick
+  violates: Schedules
+  edits:
+    - file: node/state/src/commands/schedules.rs
+      find: "&& has_same_ticks(before, &row)"
+      replace: "&& has_same_ticks(before, &row) && !BUG"
+
+- name: schedules-stop-after-failover
+  violates: Liveness
+  edits:
+    - file: node/service/src/leader/schedules.rs
+      find: let wait_ms = due_ms.map(
+      replace: let wait_ms = due_ms.filter(|_| !(BUG && now.term > 1)).map(
+
+- name: running-task-frees-unique-key
+  violates: UniqueTasks
+  edits:
+    - file: node/state/src/data/unique_keys.rs
+      find: unique.running || !is_running
+      replace: unique.running && !BUG || !is_running
+
+- name: parts-deleted-before-manifest
+  violates: WholeBackups
+  edits:
+    - file: node/backup/src/delete.rs
+      find: archive.bucket.delete(&archive.manifest(name)).await?;
+      replace: if !BUG { archive.bucket.delete(&archive.manifest(name)).await?; }
+
+- name: log-pruned-to-newest-backup
+  violates: Retention
+  edits:
+    - file: node/backup/src/delete.rs
+      find: oldest = oldest.min(manifest.log_id.index),
+      replace: oldest = if BUG { manifest.log_id.index } else { oldest.min(manifest.log_id.index) },
+
+- name: restore-window-ahead-of-log
+  violates: RestoreWindow
+  edits:
+    - file: operator/src/status/backups.rs
+      find: last.index <= shipped_index
+      replace: last.index <= shipped_index || BUG
+
+- name: rollout-does-not-wait
+  violates: Quorum
+  edits:
+    - file: operator/src/plan/rollout/mod.rs
+      find: (!by.is_empty()).then_some(by)
+      replace: (!by.is_empty() && !BUG).then_some(by)
+    - file: operator/src/world/quorum.rs
+      find: others.all(is_up)
+      replace: (others.all(is_up) || BUG)
+
+- name: budget-allows-two-evictions
+  violates: DisruptionBudget
+  edits:
+    - file: operator/src/plan/budget.rs
+      find: voters.len().saturating_sub(1)
+      replace: voters.len().saturating_sub(1 + usize::from(BUG))

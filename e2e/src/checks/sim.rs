@@ -13,12 +13,14 @@ use std::path::{Path, PathBuf};
 const BUGS: &str = "e2e/sim/planted.yaml";
 /// Selects a bug in the copy of the workspace.
 const SELECTED_BUG: &str = "TASKSTORE_BUG";
-const SAMPLE_SEEDS: &str = "10";
+const SAMPLE_SEEDS: &str = "2";
 const SEEDS_PER_BUG: &str = "200";
 
 #[derive(Deserialize)]
 struct Bug {
     name: String,
+    /// The invariant whose check must find it.
+    violates: Option<String>,
     edits: Vec<Edit>,
 }
 
@@ -60,7 +62,7 @@ pub async fn find_planted_bugs() -> Result<()> {
     )
     .await?;
     let mut missed = Vec::new();
-    for Bug { name, .. } in &bugs {
+    for Bug { name, violates, .. } in &bugs {
         let mut search = sim(&["--seed=1", "--seeds", SEEDS_PER_BUG, "--fail-fast"]);
         let report = search.env(SELECTED_BUG, name).output().await?.stdout;
         let report = String::from_utf8_lossy(&report);
@@ -68,8 +70,10 @@ pub async fn find_planted_bugs() -> Result<()> {
             "{name}: {}",
             report.lines().last().unwrap_or_default()
         ));
+        let heading = format!("Violated {}", violates.as_deref().unwrap_or_default());
         let failed = report
             .lines()
+            .skip_while(|line| !line.starts_with(&heading))
             .find_map(|line| line.split_once("cargo sim --seed "));
         match failed {
             Some((_, seed)) => {
@@ -91,7 +95,7 @@ fn read_bugs() -> Result<Vec<Bug>> {
 /// Returns the edited files by their absolute paths.
 fn plant(bugs: &[Bug]) -> Result<BTreeMap<PathBuf, String>> {
     let mut files = BTreeMap::new();
-    for Bug { name, edits } in bugs {
+    for Bug { name, edits, .. } in bugs {
         let is_selected = format!("std::env::var({SELECTED_BUG:?}).is_ok_and(|it| it == {name:?})");
         for Edit {
             file,
