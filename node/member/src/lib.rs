@@ -17,7 +17,6 @@ pub mod changes;
 mod clients;
 pub mod config;
 mod health;
-pub mod lag;
 mod level;
 mod phase;
 pub mod process;

@@ -8,7 +8,6 @@ mod audit;
 mod azure;
 mod backup;
 mod bucket;
-mod catch_up;
 mod command_line;
 mod crashes;
 mod damage;
