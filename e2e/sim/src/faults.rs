@@ -464,7 +464,7 @@ impl Faults {
     }
 
     /// Corrupts or deletes the volume of a member, if the store has enough others.
-    fn lose_volume(&self, store: &Store, node: &[Rc<Node>]) {
+    pub fn lose_volume(&self, store: &Store, node: &[Rc<Node>]) {
         let mut lost = self.lost_volumes.borrow_mut();
         if lost.contains(&store.name) || store.replicas() < 3 || !store.is_settled() {
             return;

@@ -17,6 +17,7 @@ mod checks;
 mod disk;
 mod faults;
 mod kubernetes;
+mod large_store;
 mod recreation;
 mod run;
 mod scenario;

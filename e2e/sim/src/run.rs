@@ -14,10 +14,11 @@ use sim_os::{Command, Machine, Process};
 use crate::checks::history::History;
 use crate::checks::{self, Invariant, Violation};
 use crate::timeline::{self, Milestone};
-use crate::{lock, scenario};
+use crate::{large_store, lock, scenario};
 
 /// A run is stuck if simulated time stands still for this much CPU time, or for this much real time without any.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
+const LARGE_STORE_ONE_IN: u64 = 8;
 
 static HISTORY: LazyLock<Mutex<History>> = LazyLock::new(Mutex::default);
 static DIGESTS: Mutex<Vec<u64>> = Mutex::new(Vec::new());
@@ -55,9 +56,13 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
         finish(violation, seconds_passed())
     }));
     sim_os::boot(seed, || {
-        let main = || async {
+        let main = move || async move {
             tokio::task::spawn_local(record_digests());
-            match scenario::run().await {
+            let result = match seed % LARGE_STORE_ONE_IN {
+                0 => large_store::run().await,
+                _ => scenario::run().await,
+            };
+            match result {
                 Ok(()) => finish(checks::check(&history()).err(), sim_os::now()),
                 Err(violation) => fail(violation),
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use futures::future::{join, join_all};
 use serde_json::{Value, json};
-use sim_os::{Command, Machine, Process, net, now};
+use sim_os::{Command, Process, net, now};
 use taskstore_api::TaskStoreClient;
 use taskstore_api::v1::TaskState;
 use tokio::task::spawn_local;
@@ -19,7 +19,7 @@ use crate::checks::{self, Invariant, Violation};
 use crate::faults::{Fault, Faults};
 use crate::kubernetes::api::resource::CLUSTERS;
 use crate::kubernetes::api::{items, text};
-use crate::kubernetes::{Hardware, Kubernetes, Pod, SITES};
+use crate::kubernetes::{Hardware, Kubernetes, Pod};
 use crate::recreation::{End, Recreation};
 use crate::run::{fail, history};
 use crate::store::{Store, until};
@@ -30,7 +30,7 @@ use crate::{admin, bucket, pick};
 
 const FAULT_SECONDS: u64 = 150;
 /// Limits for liveness. Each starts when the step before it is complete.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(90);
+pub const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(90);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 pub const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
 const TASKS_TIMEOUT: Duration = Duration::from_mins(2);
@@ -132,13 +132,8 @@ impl Scenario {
         let hardware = Hardware::random();
         say!("{plan:?}, {profile:?}, {hardware:?}, {enabled:?}");
         let kubernetes = Kubernetes::start(hardware);
-        let store = |name| Store {
-            name,
-            kubernetes: kubernetes.clone(),
-            client_machines: [Machine::add(), Machine::add()],
-        };
         let faults = Faults {
-            stores: SITES.map(store),
+            stores: Store::of_sites(&kubernetes),
             enabled,
             is_quiet: matches!(plan, Plan::Takeover(_) | Plan::Recreate(_))
                 && fastrand::u8(..3) == 0,

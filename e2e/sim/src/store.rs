@@ -12,7 +12,7 @@ use crate::bucket::Objects;
 use crate::checks::{Invariant, Violation};
 use crate::kubernetes::api::resource::{CLUSTERS, CONFIG_MAPS};
 use crate::kubernetes::api::{Key, Object, items, text};
-use crate::kubernetes::{Kubernetes, Node};
+use crate::kubernetes::{Kubernetes, Node, SITES};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -25,6 +25,14 @@ pub struct Store {
 }
 
 impl Store {
+    pub fn of_sites(kubernetes: &Rc<Kubernetes>) -> [Store; 2] {
+        SITES.map(|name| Store {
+            name,
+            kubernetes: kubernetes.clone(),
+            client_machines: [Machine::add(), Machine::add()],
+        })
+    }
+
     pub fn key(&self, resource: &str) -> Key {
         Key::new(resource, self.name, self.name)
     }

@@ -39,6 +39,7 @@ struct Line {
 pub enum Milestone {
     TornFrame,
     SnapshotReceived,
+    CaughtUpInRounds,
     PayloadFileLinked,
     SpilledFileAdopted,
     OlderCheckpointReleased,
@@ -137,7 +138,7 @@ impl<S: Subscriber> Layer<S> for Recorder {
             return;
         };
         match target {
-            storage::APPLIED => return applied(event),
+            storage::APPLIED => return applied(event, process),
             storage::VOTERS => return voters(event),
             storage::LOG_FULL => return reach(Milestone::LogFull),
             raft::LEADING => return leading(event),
@@ -162,7 +163,7 @@ impl<S: Subscriber> Layer<S> for Recorder {
     }
 }
 
-fn applied(event: &Event<'_>) {
+fn applied(event: &Event<'_>, process: Process) {
     let [
         incarnation,
         index,
@@ -184,6 +185,9 @@ fn applied(event: &Event<'_>) {
         wall_time_ms: wall_time_ms as u64,
     };
     sim_os::note((index, hash));
+    if let Some(applied_by) = &mut history().applied_by {
+        applied_by.insert(process.name().to_string(), revision);
+    }
     let agreed = history().applied((incarnation as u16, index as u64), entry, sim_os::now());
     agreed.unwrap_or_else(|violation| fail(violation));
 }

@@ -41,6 +41,8 @@ pub struct History {
     pub faults: Vec<Injected>,
     /// By the name of their pod.
     pub members: BTreeMap<String, Member>,
+    /// The revision that each pod has applied. It is recorded only in runs whose faults cannot cause sudden lag.
+    pub applied_by: Option<BTreeMap<String, u64>>,
     /// The index and the voter sets of each incarnation's last applied membership.
     pub voters: BTreeMap<u16, (u64, Vec<Vec<u64>>)>,
     /// By incarnation.
@@ -214,6 +216,14 @@ impl History {
         pairs.filter_map(|((_, before), ((_, index), entry))| {
             (entry.wall_time_ms > before.wall_time_ms).then_some((*index, entry.wall_time_ms))
         })
+    }
+
+    /// When a later revision first existed.
+    pub fn outdated_at(&self, revision: u64) -> Option<Duration> {
+        self.revisions
+            .range(revision + 1..)
+            .next()
+            .map(|(_, at)| *at)
     }
 
     pub fn has_clock_jumped(&self) -> bool {

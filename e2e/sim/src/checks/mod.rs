@@ -2,6 +2,7 @@
 
 pub mod history;
 mod isolation;
+pub mod lag;
 mod leases;
 mod ledger;
 mod locks;
@@ -60,6 +61,10 @@ pub enum Invariant {
     Quorum,
     #[display("no eviction that the disruption budget allows costs a store its quorum")]
     DisruptionBudget,
+    #[display("a member that is twice as fast as the writes catches up within ten snapshots")]
+    CatchUp,
+    #[display("a member that is promoted, or relied on in a rolling update, lags by at most 2 s")]
+    Lag,
     #[display("a backup with a manifest has all its parts")]
     WholeBackups,
     #[display("retention keeps the newest backups, and the log after them")]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crds::{MemberId, names};
 
 use super::history::History;
-use super::{Invariant, Violation};
+use super::{Invariant, Violation, lag};
 use crate::faults::Fault;
 
 /// The operator cannot know of a failure sooner.
@@ -53,6 +53,8 @@ pub fn check_voters(
     now: Duration,
 ) -> Result<(), Violation> {
     let voters = pods(site, voters);
+    let is_new = |pod: &&String| voter_sets(history, site).all(|old| !old.contains(*pod));
+    lag::check(history, voters.iter().filter(is_new), now)?;
     let up = voters.iter().filter(|it| may_be_up(history, it, now));
     if up.count() > voters.len() / 2 || has_had(history, &LEADER_DELAYS, now) {
         return Ok(());
@@ -75,6 +77,7 @@ pub fn check_stop(
             .iter()
             .filter(|it| *it != pod && may_be_up(history, it, now));
         let others = Vec::from_iter(others);
+        lag::check(history, others.iter().copied(), now)?;
         if others.len() <= voters.len() / 2 {
             let detail = format!("the deletion of {pod} leaves {others:?} of {voters:?}");
             return Err(Invariant::Quorum.broken(detail));

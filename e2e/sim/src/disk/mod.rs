@@ -2,7 +2,7 @@
 
 mod image;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -32,13 +32,25 @@ pub struct Volume {
     pub root: PathBuf,
     /// Sets only the storage budget. Free space is simulated separately.
     pub size_bytes: AtomicU64,
-    sync_ms_max: u64,
+    speed: Speed,
     state: Mutex<State>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Speed {
+    /// The longest sync of a healthy disk, without the time for its bytes.
+    pub sync_ms_max: u64,
+    /// Applies to writes.
+    pub bytes_per_second: Option<u64>,
 }
 
 #[derive(Default)]
 pub struct State {
     image: Image,
+    unsynced_bytes: BTreeMap<PathBuf, u64>,
+    /// When the disk has written the bytes of all syncs so far.
+    busy_until: Duration,
+    pub snapshots_received: u32,
     /// Added to each sync of the log or of a snapshot.
     pub delay: Duration,
     /// No snapshot completes meanwhile, as if its low-priority thread were starved.
@@ -64,13 +76,13 @@ pub struct Trap {
 }
 
 impl Volume {
-    pub fn create(root: PathBuf, size_bytes: u64, sync_ms_max: u64) -> Arc<Volume> {
+    pub fn create(root: PathBuf, size_bytes: u64, speed: Speed) -> Arc<Volume> {
         fs::create_dir_all(&root).expect("the temporary directory is writable");
         let state = Mutex::default();
         Arc::new(Volume {
             root,
             size_bytes: size_bytes.into(),
-            sync_ms_max,
+            speed,
             state,
         })
     }
@@ -143,16 +155,24 @@ impl Volume {
         run: &mut dyn FnMut() -> io::Result<()>,
     ) -> io::Result<()> {
         sim_os::note(step);
+        if let FileOp::Write(path, _, bytes) = operation {
+            *self.state().unsynced_bytes.entry(path.into()).or_default() += bytes as u64;
+        }
         match step {
             Step::TornCut => reach(Milestone::TornFrame),
-            Step::ReceivedRename => reach(Milestone::SnapshotReceived),
+            Step::ReceivedRename => {
+                self.state().snapshots_received += 1;
+                reach(Milestone::SnapshotReceived);
+            }
             Step::PayloadsLink => reach(Milestone::PayloadFileLinked),
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             // The threads that run these hold no lock, so others can run meanwhile.
-            Step::FrameSync | Step::PayloadsSync => self.wait_for_sync(),
+            Step::FrameSync | Step::PayloadsSync | Step::TransferSync => {
+                self.wait_for_sync(operation.path())
+            }
             Step::SnapshotSync => {
                 self.wait_while_snapshots_stall();
-                self.wait_for_sync();
+                self.wait_for_sync(operation.path());
             }
             _ => {}
         }
@@ -170,9 +190,14 @@ impl Volume {
         Ok(())
     }
 
-    fn wait_for_sync(&self) {
-        let healthy = Duration::from_millis(fastrand::u64(1..=self.sync_ms_max));
-        let delay = self.state().delay + healthy;
+    fn wait_for_sync(&self, path: &Path) {
+        let healthy = Duration::from_millis(fastrand::u64(1..=self.speed.sync_ms_max));
+        let mut state = self.state();
+        let bytes = state.unsynced_bytes.remove(path).unwrap_or(0);
+        let write_ms = (self.speed.bytes_per_second).map_or(0, |limit| bytes * 1_000 / limit);
+        state.busy_until = state.busy_until.max(now()) + Duration::from_millis(write_ms);
+        let delay = state.busy_until - now() + state.delay + healthy;
+        drop(state);
         stall(delay);
     }
 

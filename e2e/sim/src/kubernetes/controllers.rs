@@ -72,7 +72,7 @@ impl Kubernetes {
             let (root, hardware) = (Path::new("volumes").join(uid), self.hardware);
             let requested = hardware.growth.and(bytes(&pvc, REQUEST));
             let size_bytes = requested.unwrap_or_else(|| hardware.volume_bytes());
-            let volume = Volume::create(root, size_bytes, hardware.sync_ms_max);
+            let volume = Volume::create(root, size_bytes, hardware.disk);
             volumes.insert(uid.into(), (node.clone(), volume));
             let bound = json!({"status": {"phase": "Bound", "capacity": pvc["spec"]["resources"]["requests"]}});
             self.api().patch(&Key::of(PVCS, &pvc), &bound).ok()?;

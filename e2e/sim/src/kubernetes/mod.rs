@@ -24,7 +24,7 @@ pub use self::kubelet::Pod;
 pub use self::operator::CERTIFICATE_LIFETIME;
 use self::server::Server;
 use crate::bucket::{self, Objects};
-use crate::disk::Volume;
+use crate::disk::{Speed, Volume};
 use crate::pick;
 
 /// Each has a namespace of its name, and its own nodes.
@@ -35,8 +35,7 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(200);
 /// What a seed chooses about the machines.
 #[derive(Debug, Clone, Copy)]
 pub struct Hardware {
-    /// The longest sync of a healthy disk.
-    sync_ms_max: u64,
+    disk: Speed,
     has_little_memory: bool,
     has_small_volumes: bool,
     /// Set if the stores use autoscaling. Pods and volumes then have the sizes that they ask for.
@@ -64,7 +63,10 @@ fn bytes(object: &Value, pointer: &str) -> Option<u64> {
 impl Hardware {
     pub fn random() -> Hardware {
         Hardware {
-            sync_ms_max: pick(&[3, 3, 60]),
+            disk: Speed {
+                sync_ms_max: pick(&[3, 3, 60]),
+                bytes_per_second: None,
+            },
             has_little_memory: fastrand::u8(..5) == 0,
             has_small_volumes: fastrand::u8(..5) == 0,
             growth: (fastrand::u8(..4) == 0).then(|| Growth {
@@ -76,6 +78,16 @@ impl Hardware {
                 ]),
                 can_expand: fastrand::bool(),
             }),
+        }
+    }
+
+    /// Machines with enough memory and storage for any load.
+    pub fn large(disk: Speed) -> Hardware {
+        Hardware {
+            disk,
+            has_little_memory: false,
+            has_small_volumes: false,
+            growth: None,
         }
     }
 

@@ -42,6 +42,8 @@ pub enum LinkFault {
     Cut(Vec<Machine>, Vec<Machine>),
     /// Everything from and to these machines takes up to this much longer.
     Delay(Vec<Machine>, Duration),
+    /// Each connection to these machines carries this many bytes per second.
+    Throughput(Vec<Machine>, u64),
     /// These machines cannot reach the DNS server.
     NoDns(Vec<Machine>),
 }
@@ -78,6 +80,13 @@ impl World {
     fn is_reachable(&self, from: Machine, to: Machine) -> bool {
         let is_cut = |fault: &LinkFault| matches!(fault, LinkFault::Cut(a, b) if a.contains(&from) && b.contains(&to));
         self.machines[to.0].is_up() && !self.network.faults.values().any(is_cut)
+    }
+
+    fn bytes_per_second(&self, to: Machine) -> Option<u64> {
+        self.network.faults.values().find_map(|fault| match fault {
+            LinkFault::Throughput(slow, limit) if slow.contains(&to) => Some(*limit),
+            _ => None,
+        })
     }
 
     fn latency_ms(&mut self, from: Machine, to: Machine) -> u64 {

@@ -17,6 +17,8 @@ const RETRANSMIT_MS: Range<u64> = 200..2_000;
 const SPLIT_ONE_IN: u8 = 16;
 /// The second part is short, so that the varying length of a TLS signature cannot change what the first one holds.
 const TAIL_BYTES: Range<usize> = 1..16;
+/// A throughput limit applies from the first write of this size on, and so never to a TLS handshake.
+const BULK_BYTES: usize = 4 << 10;
 
 /// One end of a connection. The lowest bit tells the two ends apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,6 +44,8 @@ pub struct End {
     pub phase: Phase,
     /// With the times at which they were sent and are due.
     incoming: VecDeque<(Range<u64>, Packet)>,
+    /// Under a throughput limit, when the link has carried all incoming bytes.
+    busy_until_us: Option<u64>,
     pub received: BytesMut,
     /// Incoming and received bytes.
     pub buffered_bytes: usize,
@@ -76,6 +80,7 @@ pub fn open(world: &mut World, client: Process, server: Process) -> EndId {
             machine: world.processes[process.0].machine,
             phase: Phase::Open,
             incoming: VecDeque::new(),
+            busy_until_us: None,
             received: BytesMut::new(),
             buffered_bytes: 0,
             reader: None,
@@ -104,17 +109,25 @@ impl World {
 
 pub fn send(world: &mut World, from: EndId, packet: Packet) {
     let (now_ms, source, to) = (world.now_ms, world.end(from).machine, from.peer());
+    let target = world.end(to).machine;
+    let (limit, mut sent_ms) = (world.bytes_per_second(target), now_ms);
     let end = world.end(to);
     if let Packet::Data(bytes) = &packet {
         end.buffered_bytes += bytes.len();
-        if let Some((time, Packet::Data(last))) = end.incoming.back_mut()
+        if let Some(limit) = limit
+            && (end.busy_until_us.is_some() || bytes.len() >= BULK_BYTES)
+        {
+            let start_us = end.busy_until_us.unwrap_or(0).max(now_ms * 1_000);
+            let end_us = start_us + bytes.len() as u64 * 1_000_000 / limit;
+            (end.busy_until_us, sent_ms) = (Some(end_us), end_us / 1_000);
+        } else if let Some((time, Packet::Data(last))) = end.incoming.back_mut()
             && time.start == now_ms
         {
             return last.extend_from_slice(bytes);
         }
     }
-    let (target, is_first) = (end.machine, end.incoming.is_empty());
-    let due_ms = now_ms + world.latency_ms(source, target);
+    let is_first = end.incoming.is_empty();
+    let due_ms = sent_ms + world.latency_ms(source, target);
     world.end(to).incoming.push_back((now_ms..due_ms, packet));
     if is_first {
         world.network.pipes.due.insert((due_ms, to));
