@@ -17,6 +17,7 @@ pub mod changes;
 mod clients;
 pub mod config;
 mod health;
+pub mod lag;
 mod level;
 mod phase;
 pub mod process;

@@ -8,6 +8,7 @@ use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::lag::{Lag, Lags};
 use backup::manifest::Creator;
 use raft::consensus::{Consensus, NoSuccessor, RaftMetrics, Role, log_term};
 use raft::transport::peers::Peers;
@@ -23,8 +24,6 @@ use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 use storage::types::{LogId, MemberId};
 
-/// A follower that is further behind than this is reported as lagging.
-const LAG_ENTRIES_MAX: u64 = 1_000;
 /// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
 pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 /// Commit timeout for admin requests.
@@ -57,6 +56,7 @@ pub struct Running {
     pub snapshots: Snapshots,
     /// The leader, while this member follows it and hears from it.
     pub heard_leader: watch::Receiver<Option<MemberId>>,
+    pub lags: watch::Receiver<Lags>,
 }
 
 impl Running {
@@ -236,32 +236,27 @@ impl Running {
             .iter()
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, matched)| {
-                let behind =
-                    last.saturating_sub(matched.as_ref().map_or(0, |log_id| log_id.index()));
+                let matched = matched.as_ref().map_or(0, |log_id| log_id.index());
+                let lag = self.lags.borrow().of(*id, matched, Instant::now());
                 let last_report = heard.get(id);
-                let health = match (last_report, behind > LAG_ENTRIES_MAX) {
+                let health = match (last_report, lag) {
                     (None, _) => v1::PeerHealth::Unreachable,
-                    (Some(_), true) => v1::PeerHealth::Lagging,
-                    (Some(_), false) => v1::PeerHealth::CaughtUp,
+                    (Some(_), Lag::Brief | Lag::Sustained) => v1::PeerHealth::Lagging,
+                    (Some(_), Lag::CaughtUp) => v1::PeerHealth::CaughtUp,
                 };
                 v1::PeerStatus {
                     member_id: id.0,
                     health: health.into(),
-                    lag_entries: rounded_lag(behind),
+                    // The operator tells brief lag by its 0.
+                    lag_entries: match lag {
+                        Lag::CaughtUp | Lag::Brief => 0,
+                        Lag::Sustained => last.saturating_sub(matched).next_power_of_two(),
+                    },
                     ready: last_report.is_some_and(|heard| heard.report.ready),
                     feature_level_max: last_report
                         .map_or(0, |heard| heard.report.feature_level_max.0),
                 }
             })
             .collect()
-    }
-}
-
-/// Rounds a follower's lag, so that it rarely changes: to 0 within normal load, and to the next power of two
-/// beyond.
-fn rounded_lag(entries: u64) -> u64 {
-    match entries <= LAG_ENTRIES_MAX {
-        true => 0,
-        false => entries.next_power_of_two(),
     }
 }

@@ -445,6 +445,7 @@ fn peer((member, health): (&MemberId, &Health)) -> v1::PeerStatus {
     v1::PeerStatus {
         member_id: member.0,
         health: health.into(),
+        lag_entries: u64::from(health == v1::PeerHealth::Lagging),
         ..v1::PeerStatus::default()
     }
 }

@@ -159,6 +159,8 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         },
         committed_index: raft.committed_index,
     };
+    let lagging = raft.peers.iter().filter(|it| health(it) == Health::Lagging);
+    let brief = lagging.filter(|peer| peer.lag_entries == 0);
     let levels = raft.peers.iter().map(|peer| peer.feature_level_max);
     let has_all = raft.leads && raft.peers.len() + 1 == membership.members().len();
     Raft {
@@ -173,6 +175,7 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         membership,
         is_committed: reported.committed,
         peers,
+        briefly_lagging: brief.map(|peer| MemberId(peer.member_id)).collect(),
         // Members of an earlier version report no term.
         position: (!leads_a_quorum && position.last.term > 0).then_some(position),
     }

@@ -9,6 +9,7 @@
 //! Removing the label first would leave the old count in place and allow voters to be evicted.
 
 use crds::MemberId;
+use crds::status::Health;
 
 use crate::actions::ObjectAction;
 use crate::plan::draft::Draft;
@@ -57,7 +58,8 @@ fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
         return Some(closed);
     };
     let mut down: Vec<MemberId> = voters.iter().copied().collect();
-    down.retain(|voter| !leader.is_alive(*voter) || !is_running(draft, *voter));
+    let health = |voter: MemberId| leader.steady_health(voter, draft.known(voter));
+    down.retain(|voter| health(*voter) != Some(Health::CaughtUp) || !is_running(draft, *voter));
     if !down.is_empty() {
         draft.wait(Waiting::VotersDown(down));
         return Some(closed);

@@ -297,7 +297,7 @@ described_enum! {
         ));
 
         VotersDown(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
-            "voters are down or not Ready: {}; evictions are blocked until they recover", list(members),
+            "voters are down, lagging or not Ready: {}; evictions are blocked until they recover", list(members),
         ));
 
         ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(

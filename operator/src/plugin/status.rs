@@ -149,7 +149,8 @@ fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> Stri
     match peer {
         None => "?".to_owned(),
         Some(peer) if peer.health() == v1::PeerHealth::Unreachable => "unreachable".to_owned(),
-        Some(peer) if peer.lag_entries == 0 => "0".to_owned(),
-        Some(peer) => format!("≤{}", peer.lag_entries),
+        Some(peer) if peer.lag_entries > 0 => format!("≤{}", peer.lag_entries),
+        Some(peer) if peer.health() == v1::PeerHealth::Lagging => "behind".to_owned(),
+        Some(_) => "0".to_owned(),
     }
 }

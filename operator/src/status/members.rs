@@ -73,10 +73,7 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
 /// Precedence: the member's report of an unusable or blank volume, the leader's report, the member's phase.
 fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Health {
     let volume = view.observed.volume_of(id).map(|volume| volume.state);
-    let by_leader = view.leader.and_then(|leader| match leader.id == id {
-        true => Some(Health::CaughtUp),
-        false => leader.raft.peers.get(&id).copied(),
-    });
+    let by_leader = view.leader.and_then(|it| it.steady_health(id, before));
     match (view.observed.phase_of(id), by_leader) {
         (Some(Phase::Damaged), _) => Health::Damaged,
         (Some(Phase::TooOld { .. }), _) => Health::TooOld,

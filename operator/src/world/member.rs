@@ -126,6 +126,8 @@ pub struct Raft {
     pub is_committed: bool,
     /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
     pub peers: BTreeMap<MemberId, Health>,
+    /// The peers that have been `Lagging` for less than ten seconds.
+    pub briefly_lagging: Vec<MemberId>,
     /// `None` while the member leads a quorum, because it would change with every write.
     pub position: Option<LogPosition>,
     pub feature_level: Level,

@@ -178,3 +178,23 @@ fn a_removed_member_on_a_dead_node_loses_its_certificate() {
     let config = world.raft.config.as_ref().expect("it serves");
     assert!(!config.voters.contains(&m(3)) && !world.trust.is_issued(m(3)));
 }
+
+#[test]
+fn a_lagging_voter_blocks_evictions_unless_its_lag_is_brief() {
+    let mut world = World::settled_with(3);
+    let min_available = |world: &World| world.objects.budget.as_ref().unwrap().min_available;
+    let healthy = world.status();
+    world.raft.slow.insert(m(3));
+    world.raft.is_lag_brief = true;
+    world.run();
+    assert_eq!((min_available(&world), world.status()), (2, healthy));
+    // A new leader reports lasting lag as brief again.
+    for is_lag_brief in [false, true] {
+        world.raft.is_lag_brief = is_lag_brief;
+        world.run();
+        assert_eq!(min_available(&world), 3);
+    }
+    world.raft.slow.clear();
+    world.run();
+    assert_eq!(min_available(&world), 2);
+}

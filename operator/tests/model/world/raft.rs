@@ -52,6 +52,7 @@ pub struct Raft {
     pub is_caller_gone: bool,
     /// Learners that do not catch up.
     pub slow: BTreeSet<MemberId>,
+    pub is_lag_brief: bool,
     /// The feature level of the store. 0 means that it was never raised, which equals 1.
     pub feature_level: u32,
     /// How many writes were acknowledged to clients.
@@ -436,6 +437,12 @@ impl Raft {
                 .as_ref()
                 .filter(|_| !is_too_old)
                 .map(|known| RaftReport {
+                    briefly_lagging: Vec::from_iter(
+                        self.slow
+                            .iter()
+                            .copied()
+                            .filter(|_| leads && self.is_lag_brief),
+                    ),
                     feature_level: Level(self.feature_level.max(1)),
                     feature_level_max: match leads {
                         true => Level(self.feature_level_max(objects, disks)),
