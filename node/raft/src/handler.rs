@@ -43,6 +43,11 @@ impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHand
         (self.report)()
     }
 
+    fn applied_index(&self) -> u64 {
+        let applied = self.sink.progress().borrow().applied;
+        applied.map_or(0, |it| it.index)
+    }
+
     fn own_vote(&self) -> Vote {
         self.raft.server_metrics().borrow_watched().vote
     }

@@ -26,12 +26,12 @@ use tokio::time::Instant;
 
 use super::transport::append::outcome_in;
 use super::transport::append_stream;
-use super::transport::frame::{FrameError, Tag, decode_whole, encoded};
+use super::transport::frame::{FrameError, Tag, decode, decode_whole, encoded};
 use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotData};
 use super::transport::wire::{
-    Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
+    Applied, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use super::transport::{backoff_delays, snapshot};
 use storage::types::{MemberId, MemberName, TypeConfig, Vote};
@@ -93,6 +93,16 @@ impl<S: SnapshotData> Network<S> {
         args: &A,
         ttl: Duration,
     ) -> Result<B, RPCError<C>> {
+        decode_whole(tag, self.call(tag, action, args, ttl).await?).map_err(network)
+    }
+
+    async fn call(
+        &self,
+        tag: Tag,
+        action: RPCTypes,
+        args: &impl serde::Serialize,
+        ttl: Duration,
+    ) -> Result<Bytes, RPCError<C>> {
         let body = encoded(tag, args).map_err(network)?;
         let deadline = Instant::now() + ttl;
         match self
@@ -101,7 +111,7 @@ impl<S: SnapshotData> Network<S> {
             .call(tag, Bytes::new(), body, deadline)
             .await
         {
-            Ok(reply) => decode_whole(tag, reply).map_err(network),
+            Ok(reply) => Ok(reply),
             Err(_) if Instant::now() >= deadline => Err(self.timeout(action, ttl).into()),
             Err(error @ CallError::NotSent(_)) => Err(Unreachable::new(&error).into()),
             Err(error @ CallError::Unknown(_)) => Err(NetworkError::new(&error).into()),
@@ -138,10 +148,13 @@ impl<S: SnapshotData> Network<S> {
             prev: request.prev_log_id.map(Into::into),
             leader_commit: request.leader_commit.map(Into::into),
         };
-        let reply: HeartbeatReply = self
-            .control(Tag::Heartbeat, RPCTypes::AppendEntries, &beat, ttl)
-            .await?;
-        self.peers.record_report(self.peer.link.to, reply.report);
+        let tag = Tag::Heartbeat;
+        let mut body = self.call(tag, RPCTypes::AppendEntries, &beat, ttl).await?;
+        let reply: HeartbeatReply = decode(tag, &mut body).map_err(network)?;
+        let applied = (!body.is_empty()).then(|| decode_whole::<Applied>(tag, body));
+        let applied_index = applied.transpose().map_err(network)?.map(|it| it.index);
+        self.peers
+            .record_report(self.peer.link.to, reply.report, applied_index);
         Ok(outcome_in(reply.outcome))
     }
 }
@@ -247,8 +260,6 @@ impl<S: SnapshotData> NetSnapshot<C> for Network<S> {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let last = snapshot.meta.last_log_id.map_or(0, |last| last.index);
-        let _sending = self.peers.lagging().sending(self.peer.link.to, last);
         let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, snapshot.snapshot);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),

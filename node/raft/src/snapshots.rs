@@ -1,50 +1,68 @@
 //! Lets the transport read the state machine's snapshots and store received ones.
 
 use std::io;
-use std::sync::Arc;
 
 use super::transport::inbox::SnapshotSink;
 use super::transport::snapshot::{SnapshotData, SnapshotSource};
-use storage::shared_state::SharedState;
-use storage::snapshot::{Export, SnapshotHandle, SnapshotReceiver};
+use limits::SNAPSHOT_CHUNK_BYTES;
+use storage::shared_state::{DeltaReceiver, SharedState};
+use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
 
 impl SnapshotData for SnapshotHandle {
-    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>> {
-        Ok(Arc::new(self.export()?))
+    fn has_deltas(&self) -> bool {
+        SnapshotHandle::has_deltas(self)
+    }
+
+    fn into_source(self, after_seq: Option<u64>) -> io::Result<SnapshotSource> {
+        let Some(after_seq) = after_seq else {
+            let export = self.export()?;
+            return Ok(SnapshotSource {
+                id: export.id.clone(),
+                bytes: export.bytes,
+                read_at: Box::new(move |offset| export.read_at(offset, SNAPSHOT_CHUNK_BYTES)),
+            });
+        };
+        let mut delta = self.delta(after_seq)?;
+        Ok(SnapshotSource {
+            id: String::new(),
+            bytes: delta.bytes,
+            read_at: Box::new(move |_| delta.read(SNAPSHOT_CHUNK_BYTES)),
+        })
     }
 }
 
-impl SnapshotSource for Export {
-    fn id(&self) -> String {
-        self.id.clone()
-    }
-
-    fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
-    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        Export::read_at(self, offset, length)
-    }
+pub enum Transfer {
+    Whole(SnapshotReceiver),
+    Delta(Box<DeltaReceiver>),
 }
 
 impl SnapshotSink for SharedState {
-    type Transfer = SnapshotReceiver;
+    type Transfer = Transfer;
     type Data = SnapshotHandle;
 
-    fn begin(&self, id: &str, bytes: u64) -> io::Result<SnapshotReceiver> {
-        SnapshotReceiver::begin(self.snapshots(), id, bytes)
+    fn begin(&self, id: &str, bytes: u64) -> io::Result<(Transfer, u64)> {
+        let receiver = SnapshotReceiver::begin(self.snapshots(), id, bytes)?;
+        let offset = receiver.received();
+        Ok((Transfer::Whole(receiver), offset))
     }
 
-    fn received(&self, transfer: &SnapshotReceiver) -> u64 {
-        transfer.received()
+    fn begin_delta(&self) -> (Transfer, u64) {
+        let receiver = DeltaReceiver::begin(self);
+        let last_seq = receiver.last_seq();
+        (Transfer::Delta(Box::new(receiver)), last_seq)
     }
 
-    fn write(&self, transfer: &mut SnapshotReceiver, offset: u64, chunk: &[u8]) -> io::Result<()> {
-        transfer.write(offset, chunk)
+    fn write(&self, transfer: &mut Transfer, offset: u64, chunk: &[u8]) -> io::Result<()> {
+        match transfer {
+            Transfer::Whole(receiver) => receiver.write(offset, chunk),
+            Transfer::Delta(receiver) => receiver.write(chunk),
+        }
     }
 
-    fn finish(&self, transfer: SnapshotReceiver) -> io::Result<SnapshotHandle> {
-        transfer.finish(self.snapshots())
+    fn finish(&self, transfer: Transfer) -> io::Result<SnapshotHandle> {
+        match transfer {
+            Transfer::Whole(receiver) => receiver.finish(self.snapshots()),
+            Transfer::Delta(receiver) => receiver.finish(),
+        }
     }
 }

@@ -15,6 +15,7 @@ mod applied;
 mod decode;
 mod install;
 mod payloads;
+mod receive_delta;
 mod repair;
 mod snapshots;
 mod spilling;
@@ -26,12 +27,13 @@ mod touched;
 
 pub use self::applied::AppliedState;
 pub(crate) use self::decode::{decode, payloads_of};
+pub use self::receive_delta::DeltaReceiver;
 pub use self::touched::Touched;
 use super::codec::{self, get_stored_membership};
 use super::files::corrupt;
 use super::identity::StoreDir;
 use super::log::FatalHook;
-use super::snapshot::{Header, Position, Snapshots};
+use super::snapshot::{Header, Position, Snapshots, Staged};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
@@ -43,8 +45,8 @@ pub struct SharedState {
     // The threads must end before the data that they write is dropped.
     snapshot_thread: Worker,
     spill_thread: Worker,
-    /// Held while a snapshot is being taken or installed.
-    snapshot_lock: tokio::sync::Mutex<()>,
+    /// Held while a snapshot is being taken or installed, or a delta is being received.
+    snapshot_lock: Arc<tokio::sync::Mutex<Staged>>,
     shared: Arc<Shared>,
 }
 
@@ -106,7 +108,7 @@ impl SharedState {
         Ok(Arc::new(SharedState {
             snapshot_thread: start("snapshot-writer", lower_priority)?,
             spill_thread: start("spill-writer", || ())?,
-            snapshot_lock: tokio::sync::Mutex::default(),
+            snapshot_lock: Arc::default(),
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(data.progress()),
                 rules: watch::Sender::new(data.state.access().cloned()),

@@ -11,7 +11,7 @@
 //! Installs, backups and restores use these files too.
 //!
 //! From feature level 7 on, a member writes a `checkpoint` instead, which leaves the payloads in `payload_files`. It has
-//! a snapshot's file name and life cycle, and `export` turns it into one.
+//! a snapshot's file name and life cycle, and `export` turns it into one. Another member gets it as a `delta`.
 
 use std::fs;
 use std::io;
@@ -23,12 +23,14 @@ mod ballast;
 mod checkpoint;
 mod compaction;
 mod damage;
+mod delta;
 mod export;
 pub mod format;
 mod handle;
 mod payload_files;
 mod read;
 mod receive;
+mod staged;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -36,15 +38,19 @@ pub(crate) mod write;
 
 pub use checkpoint::Cleanup;
 pub use damage::{LocalCopy, extend_payload_files};
+pub use delta::Delta;
+pub(crate) use delta::DeltaStart;
 pub use export::Export;
 pub use format::{Header, Kind, Position};
-pub(crate) use handle::Content;
 use handle::ReceivedFiles;
+pub(crate) use handle::{Content, Prepared};
 pub use handle::{SnapshotHandle, Verification};
 pub use payload_files::NewFile;
 use read::PayloadOffsets;
+pub(crate) use read::loader;
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
+pub(crate) use staged::{ReceivedPayloads, Staged};
 pub use stream::verify_stream;
 pub use write::{Frozen, PayloadSource};
 
@@ -360,15 +366,20 @@ impl Snapshots {
     }
 
     /// Takes over a received file, and writes the marker of its install in advance.
-    fn arrived(&self, path: &Path, handle: SnapshotHandle) -> io::Result<SnapshotHandle> {
+    pub(crate) fn arrived(
+        &self,
+        handle: SnapshotHandle,
+        prepared: Option<Prepared>,
+    ) -> io::Result<SnapshotHandle> {
         let number = self.arrivals.fetch_add(1, Ordering::Relaxed);
         let arrived = ReceivedFiles {
             content: self.dir.join(format!("arrived-{number}.tmp")),
             marker: self.dir.join(format!("arrived-{number}-{INSTALLING}.tmp")),
+            prepared: Mutex::new(prepared),
         };
         let text = marker_text(handle.position());
         write_synced(Step::ReceivedMarkerWrite, &arrived.marker, &text)?;
-        rename(Step::ReceivedRename, path, &arrived.content)?;
+        rename(Step::ReceivedRename, &handle.path, &arrived.content)?;
         Ok(SnapshotHandle {
             path: arrived.content.as_path().into(),
             arrived: Some(Arc::new(arrived)),

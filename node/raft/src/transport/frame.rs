@@ -43,10 +43,13 @@ pub enum Tag {
     SnapshotAt = 31,
     SnapshotChunk = 32,
     SnapshotEnd = 33,
-    /// The receiver is still installing.
+    /// Keeps the connection alive while one side works.
     SnapshotBusy = 34,
     SnapshotDone = 35,
     SnapshotFailed = 36,
+    /// Precedes `SnapshotBegin` if the sender can leave out payloads. The receiver responds with `DeltaWanted`.
+    DeltaOffer = 37,
+    DeltaWanted = 38,
 }
 
 impl Tag {

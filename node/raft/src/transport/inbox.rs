@@ -8,68 +8,80 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use storage::background::blocking;
 
-/// Collects a snapshot in a temporary file. All methods block.
+/// Collects a snapshot in temporary files. All methods block.
 pub trait SnapshotSink: Send + Sync + 'static {
     type Transfer: Send + 'static;
     /// A complete and verified snapshot.
     type Data: Send + 'static;
 
     /// Starts a transfer. Bytes of this snapshot that arrived earlier are kept, and those of other snapshots
-    /// are deleted.
-    fn begin(&self, id: &str, bytes: u64) -> io::Result<Self::Transfer>;
-    /// Returns the offset at which the next chunk must start.
-    fn received(&self, transfer: &Self::Transfer) -> u64;
+    /// are deleted. Also returns the offset of the first chunk.
+    fn begin(&self, id: &str, bytes: u64) -> io::Result<(Self::Transfer, u64)>;
+    /// Starts the transfer of a delta. Also returns the last task whose payload it may leave out.
+    fn begin_delta(&self) -> (Self::Transfer, u64);
     fn write(&self, transfer: &mut Self::Transfer, offset: u64, chunk: &[u8]) -> io::Result<()>;
     /// Fsyncs and verifies the snapshot. If it does not verify, no later transfer may continue from its
     /// bytes.
     fn finish(&self, transfer: Self::Transfer) -> io::Result<Self::Data>;
 }
 
-/// Allows one transfer at a time. Other senders are rejected and retry later.
+/// Allows one transfer at a time, up to the end of its install. Other senders are rejected and retry later.
 #[derive(Clone, Default)]
 pub(super) struct TransferLock(Arc<Mutex<()>>);
 
 pub(super) struct IncomingSnapshot<K: SnapshotSink> {
     sink: Arc<K>,
-    transfer: K::Transfer,
-    _lock: OwnedMutexGuard<()>,
+    /// `None` only while the sink is using it.
+    open: Option<(K::Transfer, OwnedMutexGuard<()>)>,
 }
 
 impl<K: SnapshotSink> IncomingSnapshot<K> {
+    /// Also returns where the transfer resumes, as `begin` does.
     pub(super) async fn begin(
         sink: &Arc<K>,
         lock: &TransferLock,
-        id: String,
-        bytes: u64,
-    ) -> io::Result<Self> {
+        begin: impl FnOnce(&K) -> io::Result<(K::Transfer, u64)> + Send + 'static,
+    ) -> io::Result<(Self, u64)> {
         let lock = Arc::clone(&lock.0)
             .try_lock_owned()
-            .map_err(|_| io::Error::other("a snapshot from another member is being received"))?;
+            .map_err(|_| io::Error::other("another snapshot is being received"))?;
         let sink = Arc::clone(sink);
         blocking(move || {
-            let transfer = sink.begin(&id, bytes)?;
-            Ok(IncomingSnapshot {
-                sink,
-                transfer,
-                _lock: lock,
-            })
+            let (transfer, resumes_at) = begin(&sink)?;
+            let open = Some((transfer, lock));
+            Ok((IncomingSnapshot { sink, open }, resumes_at))
         })
         .await
     }
 
-    pub(super) fn received(&self) -> u64 {
-        self.sink.received(&self.transfer)
-    }
-
     pub(super) async fn write(mut self, offset: u64, chunk: Bytes) -> io::Result<Self> {
         blocking(move || {
-            self.sink.write(&mut self.transfer, offset, &chunk)?;
+            let (mut transfer, lock) = self.take();
+            self.sink.write(&mut transfer, offset, &chunk)?;
+            self.open = Some((transfer, lock));
             Ok(self)
         })
         .await
     }
 
-    pub(super) async fn finish(self) -> io::Result<K::Data> {
-        blocking(move || self.sink.finish(self.transfer)).await
+    pub(super) async fn finish(mut self) -> io::Result<(K::Data, OwnedMutexGuard<()>)> {
+        blocking(move || {
+            let (transfer, lock) = self.take();
+            Ok((self.sink.finish(transfer)?, lock))
+        })
+        .await
+    }
+
+    fn take(&mut self) -> (K::Transfer, OwnedMutexGuard<()>) {
+        self.open.take().expect("the transfer is open")
+    }
+}
+
+impl<K: SnapshotSink> Drop for IncomingSnapshot<K> {
+    /// An interrupted transfer may hold millions of rows.
+    fn drop(&mut self) {
+        if let Some((transfer, _lock)) = self.open.take() {
+            drop(host::thread::spawn_blocking(move || drop(transfer)));
+        }
     }
 }

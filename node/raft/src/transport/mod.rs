@@ -4,7 +4,7 @@
 //! dialer                                        acceptor
 //!   network.rs ─▶ peers ─┬─ mux: control ─────▶ server ─▶ calls  ─▶ heartbeats, votes, leadership transfer
 //!                        ├─ append stream ────▶        ─▶ append ─▶ pipelined, in order
-//!                        ├─ snapshot ─────────▶        ─▶ inbox  ─▶ temporary file, resumable
+//!                        ├─ snapshot ─────────▶        ─▶ inbox  ─▶ delta or whole, resumable
 //!   service ─────────────┴─ mux: forward ─────▶        ─▶ calls  ─▶ the leader's service
 //! ```
 //!
@@ -29,6 +29,7 @@ pub mod mux;
 pub mod peers;
 mod serve_append;
 mod serve_calls;
+mod serve_snapshot;
 pub mod server;
 pub mod snapshot;
 pub mod tls;

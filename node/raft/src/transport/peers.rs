@@ -88,6 +88,8 @@ impl HeartbeatCounter {
 pub struct LastReport {
     pub at: Instant,
     pub report: MemberReport,
+    /// Members before protocol version 3 do not report it.
+    pub applied_index: Option<u64>,
 }
 
 pub struct Peer {
@@ -199,6 +201,7 @@ impl Peers {
     /// Closes the connections to all members that `keep` does not select.
     pub fn retain(&self, keep: impl Fn(MemberId) -> bool) {
         self.local.addresses.retain(&keep);
+        self.local.lagging.retain(&keep);
         lock(&self.heard).retain(|id, _| keep(*id));
         let mut peers = lock(&self.peers);
         let mut retired = lock(&self.retired);
@@ -254,10 +257,16 @@ impl Peers {
         high.any(|heard| heard.at.elapsed() <= within)
     }
 
-    pub(crate) fn record_report(&self, from: MemberId, report: MemberReport) {
+    pub(crate) fn record_report(
+        &self,
+        from: MemberId,
+        report: MemberReport,
+        applied_index: Option<u64>,
+    ) {
         let heard = LastReport {
             at: Instant::now(),
             report,
+            applied_index,
         };
         lock(&self.heard).insert(from, heard);
     }

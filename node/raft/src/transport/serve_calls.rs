@@ -17,8 +17,8 @@ use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    AppendOutcome, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs,
-    VoteReply,
+    AppendOutcome, Applied, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply,
+    VERSION_OF_DELTAS, VoteArgs, VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::MemberId;
@@ -31,9 +31,10 @@ pub(super) async fn serve_control<R: RaftHandler>(
     peers: &Arc<Peers>,
     idle: Duration,
 ) -> Result<(), FrameError> {
+    let version = conn.version;
     serve(conn, idle, CONTROL_CALLS_MAX, |tag, body| {
         let (raft, peers) = (Arc::clone(raft), Arc::clone(peers));
-        Ok(async move { control(raft.as_ref(), &peers, from, tag, body).await })
+        Ok(async move { control(raft.as_ref(), &peers, from, version, tag, body).await })
     })
     .await
 }
@@ -42,6 +43,7 @@ async fn control<R: RaftHandler>(
     raft: &R,
     peers: &Peers,
     from: MemberId,
+    version: u16,
     tag: Tag,
     body: Bytes,
 ) -> Result<Bytes, FrameError> {
@@ -68,7 +70,11 @@ async fn control<R: RaftHandler>(
                 peers.record_leader(from);
             }
             let report = raft.report();
-            encoded(tag, &HeartbeatReply { outcome, report })
+            let (reply, index) = (HeartbeatReply { outcome, report }, raft.applied_index());
+            match version >= VERSION_OF_DELTAS {
+                true => encoded(tag, &(reply, Applied { index })),
+                false => encoded(tag, &reply),
+            }
         }
         Tag::Vote => {
             let args: VoteArgs = decode_whole(tag, body)?;

@@ -21,9 +21,9 @@ use super::frame::{FrameError, Tag};
 use super::handshake::{self, Caller};
 use super::inbox::{SnapshotSink, TransferLock};
 use super::peers::Peers;
-use super::snapshot::{self, SnapshotMeta};
+use super::snapshot::SnapshotMeta;
 use super::wire::{Lane, MemberReport, RejectCause};
-use super::{Conn, lock, prepare, serve_append, serve_calls};
+use super::{Conn, lock, prepare, serve_append, serve_calls, serve_snapshot};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
 use storage::types::{MemberId, TypeConfig, Vote};
 
@@ -41,6 +41,7 @@ pub trait RaftHandler: Send + Sync + 'static {
     type Sink: SnapshotSink;
 
     fn report(&self) -> MemberReport;
+    fn applied_index(&self) -> u64;
     fn own_vote(&self) -> Vote;
     fn sink(&self) -> &Arc<Self::Sink>;
     /// Returns whether the log has room for entries of this size.
@@ -212,7 +213,9 @@ impl<R: RaftHandler, F: Forwarded> Shared<R, F> {
             Lane::Forward => {
                 serve_calls::serve_forward(conn, from, &self.server.forwarded, idle).await
             }
-            Lane::Snapshot => snapshot::receive(conn, &**raft, peers, &self.transfer_lock).await,
+            Lane::Snapshot => {
+                serve_snapshot::receive(conn, from, raft, peers, &self.transfer_lock).await
+            }
         }
     }
 }

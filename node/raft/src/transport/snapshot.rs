@@ -1,47 +1,57 @@
-//! Resumable snapshot transfer: begin, chunks from the receiver's offset, end. Each reply has its own timeout, so a
-//! large snapshot may take as long as it needs while it makes progress.
+//! The sender's end of a snapshot transfer. Each reply has its own timeout, so a large snapshot may take as long as it
+//! needs while it makes progress.
+//!
+//! ```text
+//! sender:    DeltaOffer               Begin      Chunk …      End
+//! receiver:              DeltaWanted         At          At …       Done
+//! ```
+//!
+//! Without the first exchange, the whole snapshot is sent. Earlier versions and feature levels need that.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BufMut;
 use openraft::alias::SnapshotMetaOf;
-use tokio::time::timeout;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Conn;
 use super::dial::{DialError, Link};
-use super::frame::{Frame, FrameError, Tag, decode, encode};
-use super::inbox::{IncomingSnapshot, SnapshotSink, TransferLock};
-use super::peers::Peers;
-use super::server::RaftHandler;
-use super::wire::{Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
+use super::frame::{FrameError, Tag, encode};
+use super::lagging::Sending;
+use super::wire::{
+    DeltaWanted, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed, VERSION_OF_DELTAS,
+};
 use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
-use storage::types::{StoredMembership, TypeConfig, Vote};
+use storage::types::{TypeConfig, Vote};
 
-/// Keep-alive interval of a receiver that is still installing.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
-/// The receiver's idle timeout.
-const IDLE: Duration = Duration::from_secs(60);
-/// How many unacknowledged chunks may be in flight.
-const CHUNKS_IN_FLIGHT: u64 = 4;
+/// A receiver with a hung disk stays busy, and must not pin the sender's files forever.
+const BUSY_MAX: Duration = Duration::from_mins(30);
+/// An attempt can cost the sender a pass over its rows, so it backs off as long as a failed one took, up to this limit.
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const IN_FLIGHT_BYTES_MAX: u64 = 4 * SNAPSHOT_CHUNK_BYTES as u64;
 
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
-/// A snapshot that is sent to a peer. Reads block.
-pub trait SnapshotSource: Send + Sync + 'static {
-    /// Equal ids mean equal bytes.
-    fn id(&self) -> String;
-    fn bytes(&self) -> u64;
-    /// Reads up to `length` bytes. Returns fewer only at the end.
-    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>>;
+/// A snapshot that is sent to a peer.
+pub struct SnapshotSource {
+    /// As in `SnapshotBegin`.
+    pub id: String,
+    pub bytes: u64,
+    pub read_at: ReadChunk,
 }
+
+/// Blocks, and returns the chunk at an offset. Chunks are read in order, and the one at the end is empty.
+type ReadChunk = Box<dyn FnMut(u64) -> io::Result<Vec<u8>> + Send>;
 
 /// What the state machine hands to openraft as a snapshot.
 pub trait SnapshotData: Send + Sync + 'static {
-    /// Blocks, and may read gigabytes.
-    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>>;
+    fn has_deltas(&self) -> bool;
+    /// Returns the delta after a task, or the whole snapshot. Blocks, and may read gigabytes.
+    fn into_source(self, after_seq: Option<u64>) -> io::Result<SnapshotSource>;
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -66,201 +76,163 @@ pub(crate) async fn send(
     meta: &SnapshotMeta,
     data: impl SnapshotData,
 ) -> Result<Vote, SendError> {
-    let chunk_timeout = link.local.options.chunk_timeout;
-    // The export is too much work for a member that is down, and takes too long to hold a connection idle.
-    drop(link.dial(Lane::Snapshot).await?);
-    let source = blocking(move || data.to_source()).await;
-    let source = source.map_err(SendError::Read)?;
-    let conn = &mut link.dial(Lane::Snapshot).await?;
-    let bytes = source.bytes();
-    let begin = SnapshotBegin {
-        vote: (*vote).into(),
-        last: meta.last_log_id.map(Into::into),
-        membership_log_id: meta.last_membership.log_id().map(Into::into),
-        membership: meta.last_membership.membership().into(),
-        id: source.id(),
-        bytes,
+    let conn = link.dial(Lane::Snapshot).await?;
+    let (index, began) = (
+        meta.last_log_id.map_or(0, |last| last.index),
+        Instant::now(),
+    );
+    let progress = link.local.lagging.sending(link.to, index);
+    let sender = Sender {
+        link,
+        conn,
+        progress: &progress,
     };
-    conn.writer.push(Tag::SnapshotBegin, &begin)?;
-    let mut acknowledged = position(exchange(conn, chunk_timeout).await?, bytes)?;
-    let mut sent = acknowledged;
-    while acknowledged < bytes {
-        while sent < bytes && sent - acknowledged < CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES as u64 {
-            let (source, offset) = (Arc::clone(&source), sent);
-            let chunk = blocking(move || source.read_at(offset, SNAPSHOT_CHUNK_BYTES));
-            let chunk = chunk.await.map_err(SendError::Read)?;
-            sent += chunk.len() as u64;
-            conn.writer.push_with(Tag::SnapshotChunk, |buffer| {
-                encode(Tag::SnapshotChunk, &SnapshotAt { offset }, buffer)?;
-                buffer.put_slice(&chunk);
-                Ok(())
-            })?;
-            timeout(chunk_timeout, conn.writer.drive())
-                .await
-                .map_err(|_| SendError::Timeout(chunk_timeout))?
-                .map_err(FrameError::from)?;
+    let sent = sender.send(vote, meta, data).await;
+    match &sent {
+        Ok(_) => {
+            tracing::info!(peer = link.to.0, index, took = ?began.elapsed(), "the peer has installed the snapshot");
+            progress.installed();
         }
-        acknowledged = position(exchange(conn, chunk_timeout).await?, sent)?;
-    }
-    conn.writer.push_with(Tag::SnapshotEnd, |_| Ok(()))?;
-    loop {
-        let frame = exchange(conn, chunk_timeout).await?;
-        match frame.tag {
-            Tag::SnapshotBusy => {}
-            Tag::SnapshotDone => {
-                let done: SnapshotDone = frame.decode()?;
-                return Ok(done.vote.into());
-            }
-            _ => return Err(unexpected(frame)),
+        Err(error @ (SendError::Read(_) | SendError::Rejected(_))) => {
+            progress.failed(error.to_string());
+            sleep(began.elapsed().min(BACKOFF_MAX)).await;
         }
+        Err(SendError::Frame(_) | SendError::Dial(_) | SendError::Timeout(_)) => {}
     }
+    sent
 }
 
-async fn exchange(conn: &mut Conn, chunk_timeout: Duration) -> Result<Frame, SendError> {
-    let turn = async {
-        conn.writer.drive().await?;
-        conn.reader.expect().await
-    };
-    Ok(timeout(chunk_timeout, turn)
-        .await
-        .map_err(|_| SendError::Timeout(chunk_timeout))??)
+struct Sender<'a> {
+    link: &'a Link,
+    conn: Conn,
+    progress: &'a Sending<'a>,
 }
 
-fn position(frame: Frame, offset_max: u64) -> Result<u64, SendError> {
-    if frame.tag != Tag::SnapshotAt {
-        return Err(unexpected(frame));
-    }
-    let SnapshotAt { offset } = frame.decode()?;
-    if offset > offset_max {
-        let reason = format!("invalid offset {offset}, beyond {offset_max}");
-        return Err(SendError::Rejected(reason));
-    }
-    Ok(offset)
-}
-
-fn unexpected(frame: Frame) -> SendError {
-    match frame.tag {
-        Tag::SnapshotFailed => match frame.decode::<SnapshotFailed>() {
-            Ok(failed) => SendError::Rejected(failed.reason),
-            Err(error) => error.into(),
-        },
-        other => FrameError::Unexpected(other).into(),
-    }
-}
-
-/// Receives snapshots from one connection, one after another.
-pub(super) async fn receive<R: RaftHandler>(
-    conn: &mut Conn,
-    raft: &R,
-    peers: &Peers,
-    turn: &TransferLock,
-) -> Result<(), FrameError> {
-    loop {
-        let Some(frame) = next_in_time(conn).await? else {
-            return Ok(());
+impl Sender<'_> {
+    async fn send(
+        mut self,
+        vote: &Vote,
+        meta: &SnapshotMeta,
+        data: impl SnapshotData,
+    ) -> Result<Vote, SendError> {
+        let SnapshotSource { id, bytes, read_at } = self.open(data).await?;
+        let begin = SnapshotBegin {
+            vote: (*vote).into(),
+            last: meta.last_log_id.map(Into::into),
+            membership_log_id: meta.last_membership.log_id().map(Into::into),
+            membership: meta.last_membership.membership().into(),
+            id,
+            bytes,
         };
-        match frame.tag {
-            Tag::SnapshotBegin => {}
-            // These frames were already in flight when the transfer was rejected.
-            Tag::SnapshotChunk | Tag::SnapshotEnd => continue,
-            other => return Err(FrameError::Unexpected(other)),
+        self.conn.writer.push(Tag::SnapshotBegin, &begin)?;
+        self.send_chunks(read_at, bytes).await?;
+        self.conn.writer.push(Tag::SnapshotEnd, &())?;
+        let progress = self.progress;
+        let installing = || progress.advanced(bytes, bytes);
+        let done: SnapshotDone = self.reply(Tag::SnapshotDone, installing).await?;
+        Ok(done.vote.into())
+    }
+
+    async fn open(&mut self, data: impl SnapshotData) -> Result<SnapshotSource, SendError> {
+        if self.conn.version < VERSION_OF_DELTAS || !data.has_deltas() {
+            let source = blocking(move || data.into_source(None)).await;
+            // The export may have outlasted the receiver's idle timeout.
+            self.conn = self.link.dial(Lane::Snapshot).await?;
+            return source.map_err(SendError::Read);
         }
-        let begin: SnapshotBegin = frame.decode()?;
-        match take_one(conn, raft, peers, turn, begin).await {
-            Ok(vote) => {
-                let vote = vote.into();
-                conn.writer
-                    .push(Tag::SnapshotDone, &SnapshotDone { vote })?
+        self.conn.writer.push(Tag::DeltaOffer, &())?;
+        let DeltaWanted { after_seq } = self.reply(Tag::DeltaWanted, || ()).await?;
+        let source = blocking(move || data.into_source(Some(after_seq)));
+        keep_alive_until(&mut self.conn, source)
+            .await?
+            .map_err(SendError::Read)
+    }
+
+    async fn send_chunks(&mut self, mut read_at: ReadChunk, bytes: u64) -> Result<(), SendError> {
+        let first = self.offset(bytes).await?;
+        let (mut offset, mut acknowledged) = (first, first);
+        loop {
+            let chunk;
+            let read = blocking(move || Ok((read_at(offset)?, read_at)));
+            (chunk, read_at) = read.await.map_err(SendError::Read)?;
+            if !chunk.is_empty() {
+                self.send_chunk(offset, &chunk).await?;
+                offset += chunk.len() as u64;
             }
-            Err(NotTaken::Connection(error)) => return Err(error),
-            Err(NotTaken::Local(reason)) => {
-                tracing::warn!(%reason, "rejected an incoming snapshot");
-                conn.writer
-                    .push(Tag::SnapshotFailed, &SnapshotFailed { reason })?;
+            // The first chunk goes alone, because the receiver may have no space.
+            let is_first = acknowledged == first;
+            let window = if is_first || chunk.is_empty() {
+                1
+            } else {
+                IN_FLIGHT_BYTES_MAX
+            };
+            while offset - acknowledged >= window {
+                acknowledged = self.offset(offset).await?;
+                self.progress.advanced(acknowledged, bytes);
+            }
+            if is_first {
+                tracing::info!(peer = self.link.to.0, bytes, "sending a snapshot");
+            }
+            if chunk.is_empty() {
+                return Ok(());
             }
         }
-        conn.writer.drive().await?;
+    }
+
+    async fn send_chunk(&mut self, offset: u64, chunk: &[u8]) -> Result<(), SendError> {
+        self.conn.writer.push_with(Tag::SnapshotChunk, |buffer| {
+            encode(Tag::SnapshotChunk, &SnapshotAt { offset }, buffer)?;
+            buffer.put_slice(chunk);
+            Ok(())
+        })?;
+        self.progress.sent(chunk.len() as u64);
+        let limit = self.link.local.options.chunk_timeout;
+        let written = timeout(limit, self.conn.writer.drive()).await;
+        Ok(written
+            .map_err(|_| SendError::Timeout(limit))?
+            .map_err(FrameError::from)?)
+    }
+
+    async fn offset(&mut self, offset_max: u64) -> Result<u64, SendError> {
+        let SnapshotAt { offset } = self.reply(Tag::SnapshotAt, || ()).await?;
+        if offset > offset_max {
+            let reason = format!("invalid offset {offset}, beyond {offset_max}");
+            return Err(SendError::Rejected(reason));
+        }
+        Ok(offset)
+    }
+
+    /// Sends what is queued, and waits for a reply with this tag.
+    async fn reply<T: DeserializeOwned>(
+        &mut self,
+        tag: Tag,
+        on_busy: impl Fn(),
+    ) -> Result<T, SendError> {
+        let (limit, began) = (self.link.local.options.chunk_timeout, Instant::now());
+        while began.elapsed() < BUSY_MAX {
+            let turn = async {
+                self.conn.writer.drive().await?;
+                self.conn.reader.expect().await
+            };
+            let frame = timeout(limit, turn)
+                .await
+                .map_err(|_| SendError::Timeout(limit))??;
+            match frame.tag {
+                Tag::SnapshotBusy => on_busy(),
+                Tag::SnapshotFailed => {
+                    return Err(SendError::Rejected(
+                        frame.decode::<SnapshotFailed>()?.reason,
+                    ));
+                }
+                found if found == tag => return Ok(frame.decode()?),
+                other => return Err(FrameError::Unexpected(other).into()),
+            }
+        }
+        Err(SendError::Timeout(BUSY_MAX))
     }
 }
 
-enum NotTaken {
-    Connection(FrameError),
-    /// The reason goes back to the sender, which retries.
-    Local(String),
-}
-
-impl From<FrameError> for NotTaken {
-    fn from(error: FrameError) -> NotTaken {
-        NotTaken::Connection(error)
-    }
-}
-
-fn local(error: impl std::fmt::Display) -> NotTaken {
-    NotTaken::Local(error.to_string())
-}
-
-async fn take_one<R: RaftHandler>(
-    conn: &mut Conn,
-    raft: &R,
-    peers: &Peers,
-    turn: &TransferLock,
-    begin: SnapshotBegin,
-) -> Result<Vote, NotTaken> {
-    let membership = begin.membership.try_into().map_err(local)?;
-    let membership_log_id = begin.membership_log_id.map(Into::into);
-    let meta = SnapshotMeta {
-        last_log_id: begin.last.map(Into::into),
-        last_membership: StoredMembership::new(membership_log_id, membership),
-    };
-    let incoming = IncomingSnapshot::begin(raft.sink(), turn, begin.id, begin.bytes)
-        .await
-        .map_err(local)?;
-    let arrived = tokio::select! {
-        biased;
-        arrived = take_chunks(conn, incoming) => arrived?,
-        // A partitioned sender would hold the lock until the idle timeout.
-        () = peers.wait_for_other_leader(begin.vote.voted_for) => return Err(local("the leader has changed")),
-    };
-    let data = keep_alive_until(conn, arrived.finish())
-        .await?
-        .map_err(local)?;
-    let install = async {
-        // Right after startup, a snapshot could hide that the log lost acknowledged entries.
-        peers.wait_for_heartbeat().await;
-        raft.install(begin.vote.into(), meta, data).await
-    };
-    let reply = keep_alive_until(conn, install).await?.map_err(local)?;
-    Ok(reply.vote)
-}
-
-async fn take_chunks<K: SnapshotSink>(
-    conn: &mut Conn,
-    mut incoming: IncomingSnapshot<K>,
-) -> Result<IncomingSnapshot<K>, NotTaken> {
-    loop {
-        let offset = incoming.received();
-        conn.writer
-            .send(Tag::SnapshotAt, &SnapshotAt { offset })
-            .await?;
-        let mut frame = next_in_time(conn).await?.ok_or(FrameError::Truncated)?;
-        match frame.tag {
-            Tag::SnapshotEnd => return Ok(incoming),
-            Tag::SnapshotChunk => {
-                let at: SnapshotAt = decode(frame.tag, &mut frame.body)?;
-                incoming = incoming.write(at.offset, frame.body).await.map_err(local)?;
-            }
-            other => return Err(FrameError::Unexpected(other).into()),
-        }
-    }
-}
-
-async fn next_in_time(conn: &mut Conn) -> Result<Option<Frame>, FrameError> {
-    timeout(IDLE, conn.reader.next())
-        .await
-        .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
-}
-
-async fn keep_alive_until<T>(
+pub(super) async fn keep_alive_until<T>(
     conn: &mut Conn,
     work: impl Future<Output = T>,
 ) -> Result<T, FrameError> {
@@ -268,7 +240,7 @@ async fn keep_alive_until<T>(
     loop {
         tokio::select! {
             outcome = &mut work => return Ok(outcome),
-            () = tokio::time::sleep(BUSY_EVERY) => conn.writer.send(Tag::SnapshotBusy, &()).await?,
+            () = sleep(BUSY_EVERY) => conn.writer.send(Tag::SnapshotBusy, &()).await?,
         }
     }
 }

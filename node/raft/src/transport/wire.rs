@@ -15,9 +15,11 @@ use storage::codec::CodecError::{self, InvalidMembership};
 use storage::types::{self, MemberId, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
-pub const VERSION_MAX: u16 = 2;
+pub const VERSION_MAX: u16 = 3;
 /// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
+/// From this version on, snapshots are sent as deltas, and `Applied` follows a `HeartbeatReply`.
+pub const VERSION_OF_DELTAS: u16 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lane {
@@ -145,6 +147,11 @@ pub struct HeartbeatReply {
     pub report: MemberReport,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    pub index: u64,
+}
+
 /// The status that a member reports to its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberReport {
@@ -202,9 +209,15 @@ pub struct SnapshotBegin {
     pub last: Option<LogId>,
     pub membership_log_id: Option<LogId>,
     pub membership: Membership,
-    /// Equal ids mean equal bytes.
+    /// Equal ids mean equal bytes. A delta has no id, and its size is an estimate.
     pub id: String,
     pub bytes: u64,
+}
+
+/// The receiver has the payloads up to this task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeltaWanted {
+    pub after_seq: u64,
 }
 
 /// The receiver has all bytes before `offset`, so the sender's next chunk starts there.

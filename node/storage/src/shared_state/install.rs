@@ -7,7 +7,7 @@ use openraft::alias::SnapshotMetaOf;
 use super::{AppliedState, SharedState, Touched, meta_of};
 use crate::background::blocking;
 use crate::files::bail_corrupt;
-use crate::snapshot::{Loaded, SnapshotHandle, load};
+use crate::snapshot::{Loaded, Prepared, SnapshotHandle, load};
 use crate::types::TypeConfig;
 
 impl SharedState {
@@ -17,8 +17,11 @@ impl SharedState {
         meta: SnapshotMetaOf<TypeConfig>,
         handle: SnapshotHandle,
     ) -> io::Result<()> {
-        // A snapshot in progress holds a copy of the state, and memory has room for only two.
-        let _alone = self.abort_snapshot().await;
+        let (state, mut lock) = match handle.take_prepared() {
+            Some(Prepared { state, lock }) => (Some(state), lock),
+            // A snapshot in progress holds a copy of the state, and memory has room for only two.
+            None => (None, self.abort_snapshot().await),
+        };
         let shared = self.shared.clone();
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;
@@ -26,7 +29,13 @@ impl SharedState {
                 bail_corrupt!("the snapshot does not match its announced metadata");
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
-            let Loaded { state, snapshot } = load(&handle, shared.limits)?;
+            let Loaded { state, snapshot } = match state {
+                Some(state) => Loaded {
+                    state,
+                    snapshot: handle,
+                },
+                None => load(&handle, shared.limits)?,
+            };
             shared.snapshots.mark_installing(&snapshot)?;
             let snapshot = shared.snapshots.publish(snapshot)?;
             let data = AppliedState::of(Loaded { state, snapshot })?;
@@ -38,6 +47,7 @@ impl SharedState {
             shared.progress.send_replace(progress);
             shared.touch(Touched::all());
             drop(before);
+            lock.discard();
             Ok(())
         });
         installed.await

@@ -17,7 +17,7 @@ use limits::APPEND_BYTES_MAX;
 use state::model::PayloadFacts;
 
 impl SharedState {
-    fn base(&self) -> Option<SnapshotHandle> {
+    pub(super) fn base(&self) -> Option<SnapshotHandle> {
         self.shared.data().payloads.cold.base()
     }
 

@@ -5,10 +5,10 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::sync::MutexGuard;
+use tokio::sync::OwnedMutexGuard;
 
 use super::{Shared, SharedState};
-use crate::snapshot::{Cleanup, Frozen, NewFile, PayloadSource, SnapshotHandle};
+use crate::snapshot::{Cleanup, Frozen, NewFile, PayloadSource, SnapshotHandle, Staged};
 use crate::tiers::{Cold, Tiers};
 use crate::types::LogId;
 use state::model::{Feature, PayloadFacts};
@@ -23,7 +23,7 @@ impl SharedState {
         flushed: impl Fn(LogId) -> F,
     ) -> io::Result<Option<SnapshotHandle>> {
         // A spill is dropped two snapshots later, so snapshots must not overlap.
-        let _alone = self.snapshot_lock.lock().await;
+        let _alone = self.lock_snapshots().await?;
         self.take(flushed, None).await
     }
 
@@ -34,7 +34,7 @@ impl SharedState {
         flushed: impl Fn(LogId) -> F,
         cleanup: Cleanup,
     ) -> io::Result<Option<SnapshotHandle>> {
-        let _alone = self.snapshot_lock.lock().await;
+        let _alone = self.lock_snapshots().await?;
         if !self.read(|state| state.feature_level().has(Feature::Checkpoints)) {
             return Ok(None);
         }
@@ -93,11 +93,25 @@ impl SharedState {
         }
     }
 
+    /// Also discards the payloads of an interrupted transfer, once the log has delivered them instead.
+    async fn lock_snapshots(&self) -> io::Result<OwnedMutexGuard<Staged>> {
+        let mut staged = self.snapshot_lock.clone().lock_owned().await;
+        let last_seq = self.read(|state| state.tables().meta.last_seq);
+        if staged.last_seq == 0 || staged.last_seq > last_seq {
+            return Ok(staged);
+        }
+        let discard = move || {
+            staged.discard();
+            Ok(staged)
+        };
+        self.snapshot_thread.run(discard).await
+    }
+
     /// Aborts a snapshot in progress. No other starts while the guard is held.
-    pub(super) async fn abort_snapshot(&self) -> MutexGuard<'_, ()> {
+    pub(super) async fn abort_snapshot(&self) -> OwnedMutexGuard<Staged> {
         self.shared.is_superseded.store(true, Ordering::SeqCst);
         self.shared.superseded.notify_waiters();
-        let alone = self.snapshot_lock.lock().await;
+        let alone = self.snapshot_lock.clone().lock_owned().await;
         self.shared.is_superseded.store(false, Ordering::SeqCst);
         alone
     }

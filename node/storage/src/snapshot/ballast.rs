@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::Snapshots;
+use super::{Cleanup, Snapshots};
 use crate::files::{WritableFile, free_bytes, is_full, remove_if_exists};
 use crate::step::Step;
 use limits::FREE_BYTES_MIN;
@@ -49,6 +49,29 @@ impl Snapshots {
                 reserved.map(drop)
             }
         }
+    }
+
+    /// Removes what earlier transfers have left, and fails unless a delta of this size fits. The caller must hold the
+    /// snapshot lock.
+    pub(crate) fn make_room(&self, bytes: u64) -> io::Result<()> {
+        self.remove_partial_transfers(None)?;
+        self.remove_unnamed_files()?;
+        let needed = bytes.saturating_add(FREE_BYTES_MIN);
+        // A disk that only just fits the delta would pass its high-water mark, which stops all creates.
+        if free_bytes(&self.dir)? / 2 < needed {
+            self.release_older(Cleanup {
+                now_ms: 0,
+                is_short_of_space: true,
+            })?;
+        }
+        if free_bytes(&self.dir)? < needed {
+            let reason = format!(
+                "its volume needs {} MiB of free space",
+                needed.div_ceil(1 << 20)
+            );
+            return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
+        }
+        Ok(())
     }
 
     fn drop_ballast(&self) -> io::Result<()> {

@@ -106,7 +106,7 @@ impl SnapshotHandle {
         seqs: &BTreeSet<u64>,
         mut take: impl FnMut(PayloadFacts, Bytes) -> io::Result<()>,
     ) -> io::Result<()> {
-        let searched = Blocks::begin(FileAt::new(&self.file))?.each(|record, offset| {
+        let searched = Blocks::begin(FileAt::new(&*self.file))?.each(|record, offset| {
             let Some(wanted) = record.row.payload().filter(|it| seqs.contains(&it.seq)) else {
                 return Ok(());
             };

@@ -49,7 +49,7 @@ impl SnapshotHandle {
         if let Content::Snapshot(_) = self.content {
             return Ok(self.bytes);
         }
-        let blocks = Blocks::begin(FileAt::new(&self.file))?;
+        let blocks = Blocks::begin(FileAt::new(&*self.file))?;
         let start = |kind| format::start(&self.header, kind).map(|(start, _)| start.len());
         let mut bytes = self.bytes as usize + start(&Kind::Snapshot)? - start(&blocks.kind)?;
         blocks.each(|record, _| {
@@ -103,7 +103,7 @@ impl Parts {
         let (start, mut hash) = format::start(&checkpoint.header, &Kind::Snapshot)?;
         let (mut end, mut record_count) = (start.len() as u64, 0);
         let mut parts = vec![(end, Part::Literal(start))];
-        let mut blocks = Blocks::begin(FileAt::new(&checkpoint.file))?;
+        let mut blocks = Blocks::begin(FileAt::new(&*checkpoint.file))?;
         while let Some(Block { records, at }) = blocks.next()? {
             let (block, count) = with_payloads(checkpoint, &records)?;
             hash = chained(&hash, &block);

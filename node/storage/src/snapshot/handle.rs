@@ -1,21 +1,25 @@
 //! An open, checked snapshot or checkpoint.
 
+use std::fmt;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
+use tokio::sync::OwnedMutexGuard;
 
 use super::damage::Damage;
 use super::export::Parts;
 use super::format::{Header, Kind, Position};
 use super::payload_files::PayloadFile;
 use super::read::{PayloadOffsets, peek, verify};
+use super::staged::Staged;
 use crate::files::{corrupt, open_shared, remove_if_exists};
 use crate::identity::Lineage;
 use crate::step::Step;
+use state::State;
 use state::model::{Feature, PayloadFacts};
 
 /// A finished snapshot or checkpoint, open for reading. It stays readable after its files are removed.
@@ -55,6 +59,19 @@ pub(super) struct ReceivedFiles {
     pub content: PathBuf,
     /// Already holds the text of the `installing` marker, because a rename works even on a full disk.
     pub marker: PathBuf,
+    pub prepared: Mutex<Option<Prepared>>,
+}
+
+/// What a received delta hands to its install.
+pub(crate) struct Prepared {
+    pub state: State,
+    pub lock: OwnedMutexGuard<Staged>,
+}
+
+impl fmt::Debug for Prepared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Prepared").finish_non_exhaustive()
+    }
 }
 
 impl Drop for ReceivedFiles {
@@ -120,6 +137,10 @@ impl SnapshotHandle {
             payload_offsets: Arc::default(),
             ..self
         }
+    }
+
+    pub(crate) fn take_prepared(&self) -> Option<Prepared> {
+        self.arrived.as_ref()?.prepared.lock().ok()?.take()
     }
 
     pub fn position(&self) -> Position {

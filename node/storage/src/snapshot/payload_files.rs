@@ -87,7 +87,7 @@ fn remove_file(path: &Path) -> io::Result<()> {
     remove_gradually(Step::PayloadsRemove, path)
 }
 
-/// A payload file that no checkpoint names yet. A checkpoint or a spill writes it.
+/// A payload file that no checkpoint names yet. A checkpoint, a spill or a transfer writes it.
 #[derive(Debug, Clone)]
 pub struct NewFile {
     pub file: Arc<WritableFile>,

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::ops::Deref;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -26,18 +27,18 @@ use state::model::Limits;
 const BLOCKS_AHEAD: usize = 4;
 
 /// Reads a file from its start, independent of other readers of the same open file.
-pub struct FileAt<'a> {
-    file: &'a File,
+pub struct FileAt<F> {
+    file: F,
     offset: u64,
 }
 
-impl FileAt<'_> {
-    pub fn new(file: &File) -> FileAt<'_> {
+impl<F> FileAt<F> {
+    pub fn new(file: F) -> FileAt<F> {
         FileAt { file, offset: 0 }
     }
 }
 
-impl Read for FileAt<'_> {
+impl<F: Deref<Target = File>> Read for FileAt<F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(buffer, self.offset)?;
         self.offset += read as u64;
@@ -103,17 +104,20 @@ impl PayloadOffsets {
     }
 }
 
-/// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
-pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
-    let blocks = Blocks::begin(FileAt::new(&handle.file))?;
-    let level = blocks.header.meta.feature_level;
-    let known = limits.feature_level_max;
+pub(crate) fn loader(header: &Header, limits: Limits) -> io::Result<Loader> {
+    let (level, known) = (header.meta.feature_level, limits.feature_level_max);
     if level > known {
         bail_corrupt!(
             "the snapshot requires feature level {level}, but this build supports up to {known}"
         );
     }
-    let mut loader = Loader::new(blocks.header.meta.clone(), limits);
+    Ok(Loader::new(header.meta.clone(), limits))
+}
+
+/// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
+pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
+    let blocks = Blocks::begin(FileAt::new(&*handle.file))?;
+    let mut loader = loader(&blocks.header, limits)?;
     let mut payload_offsets = PayloadOffsets::default();
     let checked = blocks.each(|record, offset| {
         if let Some(payload) = record.row.payload() {

@@ -1,12 +1,23 @@
-//! Receives a snapshot from the leader. Its chunks go into a temporary file that is named after the
-//! snapshot's id, so that an interrupted transfer can resume, even after a restart.
+//! Receives a whole snapshot, from a leader that sends no deltas. Its chunks go into a temporary file that is named
+//! after the snapshot's id, so that an interrupted transfer can resume, even after a restart.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::{RECEIVING, SnapshotHandle, Snapshots, name_of};
 use crate::files::{WritableFile, bail_corrupt, is_damage, paths_in, remove_if_exists};
 use crate::step::Step;
+
+impl Snapshots {
+    pub(super) fn remove_partial_transfers(&self, except: Option<&Path>) -> io::Result<()> {
+        for path in paths_in(&self.dir)? {
+            if name_of(&path).starts_with(RECEIVING) && Some(&*path) != except {
+                remove_if_exists(Step::OtherTransferRemove, &path)?;
+            }
+        }
+        Ok(())
+    }
+}
 
 #[derive(Debug)]
 pub struct SnapshotReceiver {
@@ -29,11 +40,7 @@ impl SnapshotReceiver {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let path = snapshots.dir().join(format!("{RECEIVING}{id}.tmp"));
-        for other in paths_in(snapshots.dir())? {
-            if name_of(&other).starts_with(RECEIVING) && other != path {
-                remove_if_exists(Step::OtherTransferRemove, &other)?;
-            }
-        }
+        snapshots.remove_partial_transfers(Some(&path))?;
         let file = WritableFile::open_or_create(Step::TransferOpen, &path)?;
         let received = file.file().metadata()?.len();
         let mut receiver = SnapshotReceiver {
@@ -93,7 +100,7 @@ impl SnapshotReceiver {
         if checked.as_ref().is_err_and(is_damage) {
             self.restart()?;
         }
-        snapshots.arrived(&self.path, checked?)
+        snapshots.arrived(checked?, None)
     }
 
     /// Linux reports a write-back error only once, so a second sync of the same bytes would prove nothing.

@@ -153,6 +153,8 @@ fn raft_messages_keep_their_bytes() {
         },
         "00000100010176",
     );
+    golden(Applied { index: 300 }, "ac02");
+    golden(DeltaWanted { after_seq: 300 }, "ac02");
     golden(
         VoteArgs {
             vote: VOTE,

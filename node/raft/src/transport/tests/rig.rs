@@ -186,6 +186,10 @@ impl RaftHandler for ScriptedRaft {
         }
     }
 
+    fn applied_index(&self) -> u64 {
+        7
+    }
+
     fn own_vote(&self) -> Vote {
         let follows = *self.follows.lock().unwrap();
         follows.unwrap_or(Vote::new(0, MemberId(0)))
@@ -285,13 +289,19 @@ impl SnapshotSink for MemorySink {
     type Transfer = (String, u64);
     type Data = Bytes;
 
-    fn begin(&self, id: &str, bytes: u64) -> io::Result<(String, u64)> {
-        self.parts.lock().unwrap().entry(id.to_owned()).or_default();
-        Ok((id.to_owned(), bytes))
+    fn begin(&self, id: &str, bytes: u64) -> io::Result<((String, u64), u64)> {
+        let offset = self
+            .parts
+            .lock()
+            .unwrap()
+            .entry(id.to_owned())
+            .or_default()
+            .len();
+        Ok(((id.to_owned(), bytes), offset as u64))
     }
 
-    fn received(&self, transfer: &(String, u64)) -> u64 {
-        self.parts.lock().unwrap()[&transfer.0].len() as u64
+    fn begin_delta(&self) -> ((String, u64), u64) {
+        unreachable!("`Bytes` has no deltas")
     }
 
     fn write(&self, transfer: &mut (String, u64), offset: u64, chunk: &[u8]) -> io::Result<()> {
@@ -318,23 +328,19 @@ impl SnapshotSink for MemorySink {
 
 /// A snapshot in memory.
 impl SnapshotData for Bytes {
-    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>> {
-        Ok(Arc::new(self.clone()))
-    }
-}
-
-impl SnapshotSource for Bytes {
-    fn id(&self) -> String {
-        blake3::hash(self).to_hex().to_string()
+    fn has_deltas(&self) -> bool {
+        false
     }
 
-    fn bytes(&self) -> u64 {
-        self.len() as u64
-    }
-
-    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        let rest = &self[offset as usize..];
-        Ok(rest[..length.min(rest.len())].to_vec())
+    fn into_source(self, _: Option<u64>) -> io::Result<SnapshotSource> {
+        Ok(SnapshotSource {
+            id: blake3::hash(&self).to_hex().to_string(),
+            bytes: self.len() as u64,
+            read_at: Box::new(move |offset| {
+                let rest = &self[offset as usize..];
+                Ok(rest[..limits::SNAPSHOT_CHUNK_BYTES.min(rest.len())].to_vec())
+            }),
+        })
     }
 }
 
