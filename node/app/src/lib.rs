@@ -38,7 +38,7 @@ use self::background::{
 use self::disk::Opened;
 use self::ports::Ports;
 use member::config::Config;
-use member::lag::Lags;
+use member::replication::Replication;
 use member::running::{Running, SILENT_FOR};
 use member::{Member, Phase, takeover};
 use raft::consensus::Role;
@@ -188,7 +188,7 @@ async fn run_lifecycle(
     let election_ms_max = member.config.raft.election_ms_max;
     let silence = SILENT_FOR.max(2 * Duration::from_millis(election_ms_max));
     let running = Arc::new(Running {
-        lags: Lags::watch(consensus.clone()),
+        replication: Replication::start(consensus.clone(), peers.clone(), log.clone()),
         heard_leader: leader::heard(&peers, silence),
         consensus: consensus.clone(),
         service: service.clone(),

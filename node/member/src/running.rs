@@ -8,9 +8,9 @@ use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::lag::{Lag, Lags};
+use crate::replication::Replication;
 use backup::manifest::Creator;
-use raft::consensus::{Consensus, NoSuccessor, RaftMetrics, Role, log_term};
+use raft::consensus::{Consensus, NoSuccessor, Role, log_term};
 use raft::transport::peers::Peers;
 use raft::view;
 use service::metrics::Metrics;
@@ -56,7 +56,7 @@ pub struct Running {
     pub snapshots: Snapshots,
     /// The leader, while this member follows it and hears from it.
     pub heard_leader: watch::Receiver<Option<MemberId>>,
-    pub lags: watch::Receiver<Lags>,
+    pub replication: Arc<Replication>,
 }
 
 impl Running {
@@ -105,7 +105,7 @@ impl Running {
     }
 
     /// Transfers leadership to `to`, or to the voter with the longest log, and waits until this member has stepped
-    /// down. The target must be reachable and have the whole log, because the engine accepts no proposals during the
+    /// down. The target must be caught up and have the whole log, because the engine accepts no proposals during the
     /// transfer.
     pub async fn transfer_leadership(
         &self,
@@ -116,9 +116,10 @@ impl Running {
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
             // A fenced member is not ready, and would only transfer leadership again.
-            let heard = self.peers.heard(SILENT_FOR).into_iter();
-            let heard = heard.filter(|(id, heard)| to == Some(*id) || heard.report.ready);
-            let heard = heard.map(|(id, _)| id).collect();
+            let mut peers = self.replication.statuses(&self.consensus.metrics());
+            peers.retain(|peer| to == Some(MemberId(peer.member_id)) || peer.ready);
+            peers.retain(|peer| peer.health() == v1::PeerHealth::CaughtUp);
+            let heard = peers.iter().map(|peer| MemberId(peer.member_id)).collect();
             match self.consensus.successor(to, &heard, at_least) {
                 Ok(successor) => break successor,
                 Err(NoSuccessor::NotYet(_)) if Instant::now() < deadline => {
@@ -154,6 +155,7 @@ impl Running {
         gauges.applied_index.set(raft.applied_index);
         gauges.snapshot_index.set(raft.snapshot_index);
         gauges.feature_level.set(u64::from(raft.feature_level));
+        metrics.set_peers(self.replication.progress(&self.consensus.metrics()));
         let waiting = self.service.proposer().waiting();
         gauges.proposals_waiting.set(waiting as u64);
         gauges.forwards.set(self.peers.forwards());
@@ -218,45 +220,11 @@ impl Running {
             applied_index: index(&applied),
             snapshot_index: index(&metrics.snapshot),
             peers: match leads {
-                true => self.peers(&metrics),
+                true => self.replication.statuses(&metrics),
                 false => Vec::new(),
             },
             state_hash,
             feature_level: feature_level.0,
         }
-    }
-
-    fn peers(&self, metrics: &RaftMetrics) -> Vec<v1::PeerStatus> {
-        let Some(replication) = &metrics.replication else {
-            return Vec::new();
-        };
-        let last = metrics.last_log_index.unwrap_or(0);
-        let heard = self.peers.heard(SILENT_FOR);
-        replication
-            .iter()
-            .filter(|(id, _)| **id != metrics.id)
-            .map(|(id, matched)| {
-                let matched = matched.as_ref().map_or(0, |log_id| log_id.index());
-                let lag = self.lags.borrow().of(*id, matched, Instant::now());
-                let last_report = heard.get(id);
-                let health = match (last_report, lag) {
-                    (None, _) => v1::PeerHealth::Unreachable,
-                    (Some(_), Lag::Brief | Lag::Sustained) => v1::PeerHealth::Lagging,
-                    (Some(_), Lag::CaughtUp) => v1::PeerHealth::CaughtUp,
-                };
-                v1::PeerStatus {
-                    member_id: id.0,
-                    health: health.into(),
-                    // The operator tells brief lag by its 0.
-                    lag_entries: match lag {
-                        Lag::CaughtUp | Lag::Brief => 0,
-                        Lag::Sustained => last.saturating_sub(matched).next_power_of_two(),
-                    },
-                    ready: last_report.is_some_and(|heard| heard.report.ready),
-                    feature_level_max: last_report
-                        .map_or(0, |heard| heard.report.feature_level_max.0),
-                }
-            })
-            .collect()
     }
 }

@@ -296,7 +296,7 @@ impl ::prost::Name for RaftStatus {
         "/taskstore.v1.RaftStatus".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerStatus {
     #[prost(uint64, tag = "1")]
     pub member_id: u64,
@@ -310,6 +310,9 @@ pub struct PeerStatus {
     /// Highest feature level that the peer's binary supports; 0 if the peer has not responded recently.
     #[prost(uint32, tag = "5")]
     pub feature_level_max: u32,
+    /// Set while a reachable peer lags, once it has needed a snapshot or has lagged for ten seconds.
+    #[prost(message, optional, tag = "6")]
+    pub catch_up: ::core::option::Option<CatchUp>,
 }
 impl ::prost::Name for PeerStatus {
     const NAME: &'static str = "PeerStatus";
@@ -319,6 +322,35 @@ impl ::prost::Name for PeerStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.PeerStatus".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CatchUp {
+    #[prost(enumeration = "CatchUpState", tag = "1")]
+    pub state: i32,
+    /// Snapshots that the peer has needed since it fell behind, including the current one.
+    #[prost(uint32, tag = "2")]
+    pub round: u32,
+    /// Progress of the current snapshot. Both are 0 while the peer replays the log.
+    #[prost(uint64, tag = "3")]
+    pub bytes_done: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes_total: u64,
+    /// Age of the oldest committed entry that the peer lacks, counted at most from the leader's election.
+    #[prost(uint64, tag = "5")]
+    pub lag_ms: u64,
+    /// Why the peer is blocked, if the leader knows.
+    #[prost(string, tag = "6")]
+    pub problem: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CatchUp {
+    const NAME: &'static str = "CatchUp";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CatchUp".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CatchUp".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1580,6 +1612,44 @@ impl MemberPhase {
             "MEMBER_PHASE_DAMAGED" => Some(Self::Damaged),
             "MEMBER_PHASE_REMOVED" => Some(Self::Removed),
             "MEMBER_PHASE_TOO_OLD" => Some(Self::TooOld),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CatchUpState {
+    Unspecified = 0,
+    Progressing = 1,
+    /// The leader throttles writes that add data, so that the peer can catch up.
+    Throttling = 2,
+    /// The peer receives data, but cannot keep up with the writes.
+    TooSlow = 3,
+    /// The peer has stored nothing for 30 seconds, or its snapshots keep failing.
+    Blocked = 4,
+}
+impl CatchUpState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CATCH_UP_STATE_UNSPECIFIED",
+            Self::Progressing => "CATCH_UP_STATE_PROGRESSING",
+            Self::Throttling => "CATCH_UP_STATE_THROTTLING",
+            Self::TooSlow => "CATCH_UP_STATE_TOO_SLOW",
+            Self::Blocked => "CATCH_UP_STATE_BLOCKED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CATCH_UP_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "CATCH_UP_STATE_PROGRESSING" => Some(Self::Progressing),
+            "CATCH_UP_STATE_THROTTLING" => Some(Self::Throttling),
+            "CATCH_UP_STATE_TOO_SLOW" => Some(Self::TooSlow),
+            "CATCH_UP_STATE_BLOCKED" => Some(Self::Blocked),
             _ => None,
         }
     }

@@ -374,7 +374,7 @@ fn successor_of(
             return Err(NoSuccessor::Never(reason));
         }
         Some(to) if !reachable.contains(&to) => {
-            let reason = format!("member {to} has not responded recently");
+            let reason = format!("member {to} is unreachable or not caught up");
             return Err(NoSuccessor::NotYet(reason));
         }
         Some(to) => to,

@@ -1,6 +1,7 @@
-//! A member's Prometheus metrics. Label cardinality is bounded: labels are operations, error reasons, task states and a
-//! limited number of queue names, never ids.
+//! A member's Prometheus metrics. Label cardinality is bounded: labels are operations, error reasons, task states,
+//! peers and a limited number of queue names.
 
+mod peers;
 mod queues;
 
 use std::sync::Mutex;
@@ -15,6 +16,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use taskstore_proto::v1::{ListedNamespace, ListedQueue};
 
+pub use self::peers::PeerProgress;
 use self::queues::Queues;
 use crate::fast_map::FastMap;
 use crate::lock::lock;
@@ -126,6 +128,11 @@ metrics! {
     standby_blocked: Family<Labels<1, String>, Gauge> = Family::default(), "standby_blocked", "1 for the reason why this standby cannot follow or be promoted";
     namespace_used: Family<Labels<2, String>, Gauge> = Family::default(), "namespace_used_bytes", "What a namespace uses, excluding history; leader only";
     namespace_limit: Family<Labels<2, String>, Gauge> = Family::default(), "namespace_limit_bytes", "A namespace's quota, or its share of the budget if that is less; leader only";
+    peer_lag: Family<Labels<1, String>, Gauge> = Family::default(), "peer_lag_milliseconds", "Age of the oldest committed entry that a peer has not flushed or applied; leader only";
+    peer_state: Family<Labels<2, String>, Gauge> = Family::default(), "peer_catch_up", "1 for the state of a lagging peer: progressing, throttling, too_slow or blocked; leader only";
+    peer_round: Family<Labels<1, String>, Gauge> = Family::default(), "peer_snapshot_round", "Snapshots that a peer has needed since it fell behind; leader only";
+    peer_remaining: Family<Labels<1, String>, Gauge> = Family::default(), "peer_snapshot_remaining_bytes", "What a peer has yet to receive of its current snapshot; leader only";
+    peer_sent: Family<Labels<1, String>, Counter> = Family::default(), "peer_snapshot_sent_bytes", "Snapshot data sent to a peer; leader only";
     evicted: Family<Labels<1>, Counter> = Family::default(), "evicted", "History that the store has deleted, and progress that it has dropped, for lack of space";
     pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
     pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";

@@ -25,9 +25,8 @@ pub trait SnapshotSink: Send + Sync + 'static {
     fn finish(&self, transfer: Self::Transfer) -> io::Result<Self::Data>;
 }
 
-/// Allows one transfer at a time, up to the end of its install. Other senders are rejected and retry later.
-#[derive(Clone, Default)]
-pub(super) struct TransferLock(Arc<Mutex<()>>);
+/// Allows one transfer at a time, up to the end of its install.
+pub(super) type TransferLock = Arc<Mutex<()>>;
 
 pub(super) struct IncomingSnapshot<K: SnapshotSink> {
     sink: Arc<K>,
@@ -39,12 +38,9 @@ impl<K: SnapshotSink> IncomingSnapshot<K> {
     /// Also returns where the transfer resumes, as `begin` does.
     pub(super) async fn begin(
         sink: &Arc<K>,
-        lock: &TransferLock,
+        lock: OwnedMutexGuard<()>,
         begin: impl FnOnce(&K) -> io::Result<(K::Transfer, u64)> + Send + 'static,
     ) -> io::Result<(Self, u64)> {
-        let lock = Arc::clone(&lock.0)
-            .try_lock_owned()
-            .map_err(|_| io::Error::other("another snapshot is being received"))?;
         let sink = Arc::clone(sink);
         blocking(move || {
             let (transfer, resumes_at) = begin(&sink)?;

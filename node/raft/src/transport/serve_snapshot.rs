@@ -110,12 +110,15 @@ async fn transfer<K: SnapshotSink>(
 ) -> Result<(SnapshotBegin, IncomingSnapshot<K>), NotTaken> {
     if first.tag == Tag::SnapshotBegin {
         let begin: SnapshotBegin = first.decode()?;
-        // The `Begin` of a delta, still in flight when its offer was rejected, fails here for lack of an id.
+        // Earlier versions expect no keep-alive here, so this sender must retry instead of waiting.
+        let turn = turn.clone().try_lock_owned();
+        let turn = turn.map_err(|_| local("another snapshot is being received"))?;
         let (id, bytes) = (begin.id.clone(), begin.bytes);
         let opening = IncomingSnapshot::begin(sink, turn, move |sink| sink.begin(&id, bytes));
         let (incoming, offset) = opening.await.map_err(local)?;
         return Ok((begin, take_chunks(conn, incoming, offset).await?));
     }
+    let turn = keep_alive_until(conn, turn.clone().lock_owned()).await?;
     let opening = IncomingSnapshot::begin(sink, turn, |sink| Ok(sink.begin_delta()));
     let (incoming, after_seq) = keep_alive_until(conn, opening).await?.map_err(local)?;
     conn.writer

@@ -370,6 +370,9 @@ fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
         raft.applied_index = 0;
         raft.state_hash.clear();
         raft.snapshot_index = 0;
+        for catch_up in raft.peers.iter_mut().flat_map(|peer| &mut peer.catch_up) {
+            (catch_up.bytes_done, catch_up.lag_ms) = (0, 0);
+        }
     }
     if let Some(standby) = status.restore.as_mut().and_then(|it| it.standby.as_mut()) {
         standby.log_id = None;

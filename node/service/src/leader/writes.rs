@@ -75,7 +75,7 @@ impl Leader {
         Ok(outcome)
     }
 
-    /// Waits for the log's rate limiter, which slows creates until a snapshot frees space. Settles are never throttled.
+    /// Waits for the log's rate limiter, which slows creates for a snapshot or a follower. Settles are never throttled.
     async fn throttle(&self, bytes: usize, deadline: Instant) -> Result<(), AttemptError> {
         let _permit = self.long_polls.permit()?;
         let until = deadline.checked_sub(COMMIT_MARGIN).unwrap_or(deadline);
@@ -85,7 +85,10 @@ impl Leader {
             // The next leader's log may have space.
             () = self.long_polls.stepped_down() => Err(AttemptError::NotLeader),
             () = tokio::time::sleep_until(until) => Err(AttemptError::Final(Error::Overloaded {
-                bound: "the log is full until the next snapshot is written".into(),
+                bound: match self.consensus.budget().is_limited_for_catch_up() {
+                    true => "writes are throttled while a member catches up".into(),
+                    false => "the log is full until the next snapshot is written".into(),
+                },
                 retry_after_ms: RETRY_AFTER.as_millis() as u64,
             })),
         }

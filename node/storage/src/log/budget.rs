@@ -29,6 +29,8 @@ pub struct Budget {
     shared: Arc<Shared>,
     geometry: Geometry,
     bytes_per_second: AtomicU64,
+    catch_up_bytes_per_second: AtomicU64,
+    admitted_bytes: AtomicU64,
     is_stuck: AtomicBool,
     waiters: Mutex<LeakyBucket>,
 }
@@ -49,9 +51,15 @@ impl Budget {
             shared,
             geometry,
             bytes_per_second: AtomicU64::new(UNLIMITED),
+            catch_up_bytes_per_second: AtomicU64::new(UNLIMITED),
+            admitted_bytes: AtomicU64::new(0),
             is_stuck: AtomicBool::new(false),
             waiters: Mutex::new(empty),
         }
+    }
+
+    pub fn usable_bytes(&self) -> u64 {
+        self.geometry.usable_bytes()
     }
 
     /// How many bytes of the log creates may fill.
@@ -82,14 +90,39 @@ impl Budget {
             .store(bytes_per_second, Ordering::Relaxed);
     }
 
+    /// Sets a second rate limit, which lets a follower catch up. The lower one applies.
+    pub fn set_catch_up_limit(&self, bytes_per_second: Option<u64>) {
+        self.catch_up_bytes_per_second
+            .store(bytes_per_second.unwrap_or(UNLIMITED), Ordering::Relaxed);
+    }
+
+    pub fn is_limited_for_catch_up(&self) -> bool {
+        self.catch_up_bytes_per_second.load(Ordering::Relaxed) != UNLIMITED
+    }
+
+    /// The total size of the commands that have passed the rate limit.
+    pub fn admitted_bytes(&self) -> u64 {
+        self.admitted_bytes.load(Ordering::Relaxed)
+    }
+
+    fn admit(&self, bytes: usize) {
+        self.admitted_bytes
+            .fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
     fn rate_limit(&self) -> Option<u64> {
-        let rate_limit = self.bytes_per_second.load(Ordering::Relaxed);
+        let for_catch_up = self.catch_up_bytes_per_second.load(Ordering::Relaxed);
+        let rate_limit = self
+            .bytes_per_second
+            .load(Ordering::Relaxed)
+            .min(for_catch_up);
         (rate_limit != UNLIMITED).then_some(rate_limit)
     }
 
     /// Takes `bytes` from the rate limit if that needs no wait. Otherwise the caller falls back to `acquire`.
     pub fn try_acquire(&self, bytes: usize) -> bool {
         if self.rate_limit().is_none() {
+            self.admit(bytes);
             return true;
         }
         // Commands that are already waiting go first.
@@ -98,6 +131,7 @@ impl Budget {
         };
         let is_admitted = bucket.wait(self.rate_limit(), Instant::now()).is_none();
         if is_admitted {
+            self.admit(bytes);
             bucket.bytes += bytes as f64;
         }
         is_admitted
@@ -109,6 +143,7 @@ impl Budget {
         while let Some(wait) = bucket.wait(self.rate_limit(), Instant::now()) {
             sleep(wait.min(RECHECK_INTERVAL)).await;
         }
+        self.admit(bytes);
         bucket.bytes += bytes as f64;
     }
 
