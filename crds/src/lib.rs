@@ -18,6 +18,7 @@ pub mod autoscaling;
 pub mod backup;
 pub mod backup_policy;
 pub mod capacity;
+pub mod catch_up;
 pub mod cluster;
 pub mod conditions;
 pub mod destination;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::autoscaling::AutoscalingStatus;
 use crate::capacity::CapacityStatus;
+use crate::catch_up::CatchUp;
 use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
@@ -236,6 +237,9 @@ pub struct MemberStatus {
     pub role: Role,
     /// Health of the member, as reported by itself or by the leader.
     pub health: Health,
+    /// Progress of the member while it is `Lagging`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catch_up: Option<CatchUp>,
     /// When the role or health last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crds::backup::BackupPhase;
+use crds::catch_up::{CatchUp, CatchUpState};
 use crds::destination::Lineage;
 use crds::predecessor::{PROBLEM_CHARS_MAX, Predecessor};
 use crds::status::{Health, LogId, Membership, Restored};
 use crds::time::RestoreUpto;
 use crds::time::whole_seconds;
-use crds::{MemberId, TaskStoreBackupStatus};
+use crds::{MemberId, TaskStoreBackupStatus, quantity};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_proto::level::Level;
@@ -176,9 +177,34 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         is_committed: reported.committed,
         peers,
         briefly_lagging: brief.map(|peer| MemberId(peer.member_id)).collect(),
+        catching_up: (raft.peers.iter())
+            .filter_map(|peer| Some((MemberId(peer.member_id), catch_up(peer.catch_up.as_ref()?)?)))
+            .collect(),
         // Members of an earlier version report no term.
         position: (!leads_a_quorum && position.last.term > 0).then_some(position),
     }
+}
+
+/// `None` for a state that only newer versions know.
+fn catch_up(reported: &v1::CatchUp) -> Option<CatchUp> {
+    let total = Some(reported.bytes_total).filter(|bytes| *bytes > 0);
+    let problem = reported
+        .problem
+        .chars()
+        .take(crds::catch_up::PROBLEM_CHARS_MAX);
+    Some(CatchUp {
+        state: match reported.state() {
+            v1::CatchUpState::Unspecified => return None,
+            v1::CatchUpState::Progressing => CatchUpState::Progressing,
+            v1::CatchUpState::Throttling => CatchUpState::Throttling,
+            v1::CatchUpState::TooSlow => CatchUpState::TooSlow,
+            v1::CatchUpState::Blocked => CatchUpState::Blocked,
+        },
+        round: reported.round,
+        size: total.map(|bytes| quantity::of_bytes(bytes.next_multiple_of(1 << 20))),
+        percent: total.map(|total| percent(reported.bytes_done, total)),
+        problem: Some(problem.collect()).filter(|it: &String| !it.is_empty()),
+    })
 }
 
 fn health(peer: &v1::PeerStatus) -> Health {

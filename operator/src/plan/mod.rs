@@ -7,6 +7,7 @@
 mod autoscaling;
 pub mod backups;
 mod budget;
+mod catch_up;
 mod change;
 mod draft;
 mod init;
@@ -60,6 +61,7 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
             identity::plan(&mut draft);
         }
     }
+    catch_up::plan(&mut draft);
     draft.wake_when_overdue();
     draft.plan
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crds::catch_up::CatchUp;
 use crds::conditions::{State, get};
 use crds::predecessor::Predecessor;
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster};
@@ -219,6 +220,10 @@ described_enum! {
 
         CatchUp(members: Vec<MemberId>) => wait(Reason::WaitingForCatchUp, format!(
             "waiting for new members to catch up: {}", list(members),
+        ));
+
+        Behind(member: MemberId, progress: CatchUp) => wait(Reason::WaitingForCatchUp, format!(
+            "{} {progress}", short(*member),
         ));
 
         HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(

@@ -51,6 +51,14 @@ pub fn render(
     }
     text.push('\n');
     text.push_str(&members(status, live.as_ref().ok()));
+    for member in &status.members {
+        text.extend(
+            member
+                .catch_up
+                .iter()
+                .map(|it| format!("{} {it}\n", short(member.id))),
+        );
+    }
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
             "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
@@ -137,7 +145,7 @@ fn namespaces(Ownership { owned, splits }: &Ownership) -> String {
     format!("\nNamespaces: {owned}, except:\n{}", table(header, rows))
 }
 
-/// Returns how many log entries a member is behind. The leader rounds the number up to a power of two.
+/// Returns how far a member is behind. A leader of an earlier version counts entries, rounded up to a power of two.
 fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let Some((leader, raft)) = live else {
         return "?".to_owned();
@@ -149,6 +157,9 @@ fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> Stri
     match peer {
         None => "?".to_owned(),
         Some(peer) if peer.health() == v1::PeerHealth::Unreachable => "unreachable".to_owned(),
+        Some(v1::PeerStatus {
+            catch_up: Some(it), ..
+        }) => format!("{}s", it.lag_ms.div_ceil(1_000)),
         Some(peer) if peer.lag_entries > 0 => format!("≤{}", peer.lag_entries),
         Some(peer) if peer.health() == v1::PeerHealth::Lagging => "behind".to_owned(),
         Some(_) => "0".to_owned(),

@@ -64,6 +64,9 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
         zone: zone.or_else(|| before?.zone.clone()),
         role,
         health,
+        catch_up: view
+            .leader
+            .and_then(|it| it.raft.catching_up.get(&id).cloned()),
         since: Some(since.unwrap_or(Time(view.now))),
         lost_since: lost_since.map(Time),
         version: version.or_else(|| before?.version.clone()),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crds::MemberId;
+use crds::catch_up::CatchUp;
 use crds::destination::Lineage;
 use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
@@ -128,6 +129,8 @@ pub struct Raft {
     pub peers: BTreeMap<MemberId, Health>,
     /// The peers that have been `Lagging` for less than ten seconds.
     pub briefly_lagging: Vec<MemberId>,
+    /// The other lagging peers. A leader of an earlier version reports none.
+    pub catching_up: BTreeMap<MemberId, CatchUp>,
     /// `None` while the member leads a quorum, because it would change with every write.
     pub position: Option<LogPosition>,
     pub feature_level: Level,

@@ -72,6 +72,13 @@ impl<'a> Leader<'a> {
         }
     }
 
+    /// Whether the member lags under a leader of an earlier version, which reports no progress.
+    pub fn lags_without_progress(&self, member: MemberId) -> bool {
+        self.raft.peers.get(&member) == Some(&Health::Lagging)
+            && !self.raft.briefly_lagging.contains(&member)
+            && !self.raft.catching_up.contains_key(&member)
+    }
+
     /// A leader without a quorum is partitioned, and another member may have been elected.
     pub fn has_quorum(&self) -> bool {
         is_quorum(&self.raft.membership, |voter| self.is_alive(voter))
@@ -80,7 +87,11 @@ impl<'a> Leader<'a> {
     /// Returns (alive, needed) if too few of these voters are alive to commit a change to them. The old voters need no
     /// check, because a leader without their quorum is ignored.
     pub fn shortage(&self, voters: &BTreeSet<MemberId>) -> Option<(usize, usize)> {
-        let alive = voters.iter().filter(|voter| self.is_alive(**voter));
+        // A member that is far behind acknowledges nothing.
+        let can_commit = |voter: &&MemberId| {
+            self.is_alive(**voter) && !self.raft.catching_up.contains_key(voter)
+        };
+        let alive = voters.iter().filter(can_commit);
         let (alive, needed) = (alive.count(), needed(voters.len()));
         (alive < needed).then_some((alive, needed))
     }

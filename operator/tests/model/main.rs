@@ -7,6 +7,7 @@ mod autoscaling;
 mod backups;
 mod capacity;
 mod cases;
+mod catch_up;
 mod controller;
 mod convergence;
 mod crash_plans;

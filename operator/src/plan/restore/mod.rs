@@ -175,6 +175,10 @@ fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
             None => standby::follow(draft, first, progress),
         }
     } else {
+        // A download that stops ends with a timeout, and is then reported as failing.
+        if let Some(RestoreProgress::Reading { percent: 1.. }) = report.restore_progress {
+            draft.extend_deadline();
+        }
         draft.wait(Waiting::Restore(first, report.restore_progress.clone()));
     }
 }

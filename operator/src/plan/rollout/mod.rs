@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 
 use crds::MemberId;
 use crds::job::{Job, RolloutStep};
+use jiff::SignedDuration;
 
 use crate::actions::Impact;
 use crate::plan::change::transfer_leader;
@@ -31,6 +32,8 @@ use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::plan::{budget, membership};
 use crate::world::{Lifecycle, Pod, PodProblem, VolumeState, quorum};
+
+const EARLIER_LEADER_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
@@ -242,7 +245,10 @@ pub fn change(draft: &mut Draft<'_>) {
         Next::Blocked { next, by } if next == member && !by.is_empty() => {
             draft.wait(Waiting::UpdateBlocked { next, by });
         }
-        _ if !has_rejoined(draft, member) => draft.wait(Waiting::Rejoin(member)),
+        _ if !has_rejoined(draft, member) => {
+            draft.wait(Waiting::Rejoin(member));
+            leave_earlier_leader(draft, member);
+        }
         _ => {
             if let Some(problem) = blocking_app_problem(draft, member) {
                 draft.wait(Waiting::App(member, problem));
@@ -253,6 +259,27 @@ pub fn change(draft: &mut Draft<'_>) {
     left.retain(|other| *other != member);
     if !left.is_empty() {
         draft.wait(Waiting::PendingUpdates(left));
+    }
+}
+
+/// A leader of an earlier version sends whole snapshots, with which a member of a large, busy store never catches up.
+fn leave_earlier_leader(draft: &mut Draft<'_>, member: MemberId) {
+    let Some(leader) = draft.leader.filter(|it| it.lags_without_progress(member)) else {
+        return;
+    };
+    let mut updated = draft.voters();
+    updated.retain(|voter| {
+        let pod = draft.observed.pod_of(*voter);
+        leader.is_caught_up(*voter)
+            && pod.is_some_and(|pod| pod.ready && draft.desired.restart(pod).is_none())
+    });
+    if !updated.is_empty()
+        && !updated.contains(&leader.id)
+        && draft
+            .step_began()
+            .is_some_and(|at| draft.is_due_at(at + EARLIER_LEADER_GRACE))
+    {
+        transfer_leader(draft, &leader, &updated);
     }
 }
 

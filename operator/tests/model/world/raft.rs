@@ -53,6 +53,7 @@ pub struct Raft {
     /// Learners that do not catch up.
     pub slow: BTreeSet<MemberId>,
     pub is_lag_brief: bool,
+    pub catching_up: BTreeMap<MemberId, crds::catch_up::CatchUp>,
     /// The feature level of the store. 0 means that it was never raised, which equals 1.
     pub feature_level: u32,
     /// How many writes were acknowledged to clients.
@@ -437,6 +438,7 @@ impl Raft {
                 .as_ref()
                 .filter(|_| !is_too_old)
                 .map(|known| RaftReport {
+                    catching_up: self.catching_up.clone(),
                     briefly_lagging: Vec::from_iter(
                         self.slow
                             .iter()
