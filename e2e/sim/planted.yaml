@@ -194,3 +194,15 @@
     - file: operator/src/plan/budget.rs
       find: voters.len().saturating_sub(1)
       replace: voters.len().saturating_sub(1 + usize::from(BUG))
+- name: snapshots-carry-every-payload
+  violates: CatchUp
+  edits:
+    - file: node/storage/src/snapshot/delta.rs
+      find: self.header.meta.feature_level.has(Feature::Checkpoints)
+      replace: self.header.meta.feature_level.has(Feature::Checkpoints) && !BUG
+- name: lag-counted-in-entries
+  violates: Lag
+  edits:
+    - file: node/member/src/replication/follower.rs
+      find: self.transfers.attempt.is_none()
+      replace: BUG && self.matched + 1_000 >= commits.last() || self.transfers.attempt.is_none()

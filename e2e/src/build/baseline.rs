@@ -31,7 +31,12 @@ pub const LEVEL_7: Baseline = Baseline {
     commit: "96ce455081eadb00e4c5b45a5fff4191b6604eed",
     variable: "TASKSTORE_LEVEL_7",
 };
-pub const ALL: [Baseline; 3] = [OLDEST, LEVEL_6, LEVEL_7];
+/// The last version with peer protocol 2, which sends whole snapshots.
+pub const LEVEL_8: Baseline = Baseline {
+    commit: "84ad05cdc49515f7a3a7fc42f6136057ccaeb0cd",
+    variable: "TASKSTORE_LEVEL_8",
+};
+pub const ALL: [Baseline; 4] = [OLDEST, LEVEL_6, LEVEL_7, LEVEL_8];
 
 impl Baseline {
     pub fn is_given(&self) -> bool {

@@ -106,6 +106,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalNodes "members-spread-without-zones" => lifecycle::zones::spread_without_zones;
         Product LocalNodes "kubectl-taskstore" => operator::plugin::commands;
         Product LocalNodes "leader-killed-without-dns" => failover::pods::leader_killed_without_dns;
+        Product LocalNodes "large-store" => failover::large_store::heals_and_grows;
         Product LocalNodes "node-lost-member-replaced" => failover::replace::node_lost;
         Product LocalNodes "leader-partitioned-and-replaced" => failover::liveness::leader_partitioned;
         Product LocalNodes "kubelet-frozen-member-stays" => failover::liveness::kubelet_frozen;

@@ -1,9 +1,11 @@
-//! Tests when a leader reports another member as caught up.
+//! Tests that members catch up, and when their leader says so.
 
-use cluster::member_id;
+use bytes::Bytes;
+use cluster::{Network, member_id};
+use load::queue::Queue;
 use taskstore_api::v1;
 
-use crate::support::{Cluster, create};
+use crate::support::{Cluster, TASKSTORE, claim, create};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_learner_is_caught_up_only_once_it_has_the_few_large_entries() {
@@ -33,4 +35,58 @@ async fn a_learner_is_caught_up_only_once_it_has_the_few_large_entries() {
         received >= written,
         "it has {received} of {written} entries"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn creates_are_throttled_for_a_learner_whose_link_is_slower_than_the_writes() {
+    let mut cluster = Cluster::with_small_logs(TASKSTORE, 1).await;
+    let queue = Queue {
+        client: cluster.client(&[0]),
+        namespace: "ns".into(),
+        name: "q".into(),
+    };
+    let task = v1::NewTask {
+        payload: vec![1; 24 << 10].into(),
+        ..Default::default()
+    };
+    for _ in 0..32 {
+        queue.create(vec![task.clone()]).await.unwrap();
+    }
+    cluster.network = Network::Proxied;
+    let learner = cluster.add(member_id(1, 2)).unwrap();
+    cluster.link(learner).limit(Some(256 << 10));
+    cluster.format(learner).await.unwrap();
+    cluster.add_learners(0, &[learner]).await.unwrap();
+
+    // The whole backlog turns over during each snapshot, so no round is shorter than the last.
+    let load = async {
+        loop {
+            queue.create(vec![task.clone()]).await.unwrap();
+            let oldest = queue
+                .claim(v1::ClaimRequest {
+                    tasks_max: 1,
+                    ..claim(0)
+                })
+                .await
+                .unwrap();
+            queue.complete(oldest, |_| Bytes::new()).await.unwrap();
+        }
+    };
+    let caught_up = async {
+        let is_throttling = async || {
+            cluster
+                .probe(0, "/metrics")
+                .await
+                .unwrap()
+                .contains("state=\"throttling\"} 1")
+        };
+        cluster.until_true("throttling", is_throttling).await;
+        cluster
+            .until_raft(0, |raft| raft.peers[0].health() == v1::PeerHealth::CaughtUp)
+            .await;
+    };
+    tokio::select! {
+        () = load => {}
+        () = caught_up => {}
+    }
 }

@@ -8,22 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
-use storage::log::Geometry;
 use storage::version::feature_level_known;
 use taskstore_api::v1;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
-use crate::support::{Cluster, TASKSTORE, TIMEOUT, claim, create_with, get, totals};
+use crate::support::{Cluster, SMALL_LOG, TASKSTORE, TIMEOUT, create_with, get, totals};
 
-/// The load must take longer to fill this log than a follower takes to install a snapshot. Otherwise the follower needs
-/// one snapshot after another.
-const LOG: Geometry = Geometry {
-    segment_bytes: 1 << 20,
-    segments: 8,
-};
 const PAYLOAD_BYTES: usize = 2_000;
-const LARGE_PAYLOAD_BYTES: usize = 64 << 10;
 const PACE: Pace = Pace {
     producer_rest: Duration::ZERO,
     worker_rest: Duration::ZERO,
@@ -75,12 +67,12 @@ impl Upgrade {
             completed: 0,
             waiting: Vec::new(),
         };
-        upgrade.under_load(async |_| {}).await;
+        upgrade.under_load(async |_, _| {}).await;
         upgrade
     }
 
     /// After the step, each member takes a snapshot and leads. Then the load ends, so that their states can be compared.
-    async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster)) {
+    async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster, &mut Work)) {
         let cluster = &mut self.cluster;
         let id = format!("waiting-{}", self.waiting.len());
         let create = v1::CreateRequest {
@@ -92,7 +84,7 @@ impl Upgrade {
 
         let mut work = Work::start(Arc::new(Mixed), PACE, queues(cluster), queues(cluster));
         advance(cluster, &mut work, 10).await;
-        step(cluster).await;
+        step(cluster, &mut work).await;
         for index in 0..3 {
             cluster.snapshot(index).await.unwrap();
             cluster.make_leader(index).await;
@@ -119,35 +111,35 @@ impl Upgrade {
         cluster.until_true("equal state hashes", agree).await;
     }
 
-    /// The member stays down until the others have appended `missed_bytes` to their logs.
-    async fn restart(&mut self, index: usize, binary: &str, missed_bytes: usize) {
+    /// The member stays down until `missed` more tasks are completed.
+    async fn restart(&mut self, index: usize, binary: &str, missed: usize) {
         println!(
-            "restarting member {} with {binary}, {missed_bytes} bytes later",
+            "restarting member {} with {binary}, {missed} tasks later",
             index + 1
         );
-        self.under_load(async |cluster| {
+        self.under_load(async |cluster, work| {
             cluster.terminate(index);
             assert!(cluster.exit(index, TIMEOUT).await.success());
-            append_to_log(cluster, missed_bytes).await;
+            advance(cluster, work, missed).await;
             cluster.start_binary(index, binary);
             cluster.until_ready(index).await;
         })
         .await;
     }
 
-    /// Each member starts from its own files, and then misses more than `LOG` holds. So the others reuse every
-    /// segment, and must send it a snapshot.
+    /// Each member starts from its own files, and then misses more than a `SMALL_LOG` holds. So the others reuse
+    /// every segment, and must send it a snapshot.
     async fn roll(&mut self, binary: &str, expected_level: u32) {
+        let log_tasks = SMALL_LOG.budget_bytes() as usize / PAYLOAD_BYTES;
         for index in 0..3 {
             self.restart(index, binary, 0).await;
-            self.restart(index, binary, LOG.budget_bytes() as usize)
-                .await;
+            self.restart(index, binary, log_tasks + PACE.backlog).await;
             assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
         }
     }
 
     async fn finalize(&mut self) {
-        self.under_load(async |cluster| {
+        self.under_load(async |cluster, _| {
             let (leader, level) = (cluster.leader().await, feature_level_known().0);
             let before = until_peers_support(cluster, leader, level).await;
             assert!(before.feature_level < level, "the level has already risen");
@@ -166,23 +158,6 @@ fn queues(cluster: &Cluster) -> Vec<Queue> {
         name: "mail".into(),
     };
     (0..3).map(queue).collect()
-}
-
-/// Creates and completes large tasks in a queue of their own.
-async fn append_to_log(cluster: &Cluster, bytes: usize) {
-    let queue = Queue {
-        name: "large".into(),
-        ..queues(cluster).remove(0)
-    };
-    for _ in 0..bytes.div_ceil(LARGE_PAYLOAD_BYTES) {
-        let task = v1::NewTask {
-            payload: vec![1; LARGE_PAYLOAD_BYTES].into(),
-            ..Default::default()
-        };
-        queue.create(vec![task]).await.unwrap();
-        let claimed = queue.claim(claim(0)).await.unwrap();
-        queue.complete(claimed, |_| Bytes::new()).await.unwrap();
-    }
 }
 
 async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
@@ -209,7 +184,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
 /// Holds the level of the earlier binary, goes back to that binary, upgrades again and finalizes.
 async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
     let earlier = std::env::var(variable).unwrap();
-    let mut upgrade = Upgrade::start(Cluster::with_logs(LOG, &earlier, 3).await).await;
+    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
     for binary in [TASKSTORE, &earlier, TASKSTORE] {
         upgrade.roll(binary, level).await;
     }
@@ -233,4 +208,15 @@ async fn an_upgrade_from_level_6_can_be_reverted_until_it_is_finalized() {
 #[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_7 names"]
 async fn an_upgrade_from_level_7_can_be_reverted_until_it_is_finalized() {
     upgrade_revert_and_finalize("TASKSTORE_LEVEL_7", 7).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_8 names"]
+async fn an_upgrade_from_level_8_can_be_reverted() {
+    let earlier = std::env::var("TASKSTORE_LEVEL_8").unwrap();
+    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
+    // The second roll leaves each member with files from a delta, which the earlier version must read.
+    for binary in [TASKSTORE, TASKSTORE, &earlier] {
+        upgrade.roll(binary, 8).await;
+    }
 }

@@ -3,6 +3,7 @@
 pub mod disk;
 pub mod drains;
 pub mod fence;
+pub mod large_store;
 pub mod liveness;
 pub mod pods;
 pub mod replace;

@@ -80,7 +80,7 @@ pub async fn all_sizes(test: TestContext) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-async fn resize(store: &Store, replicas: i32) -> Result<()> {
+pub async fn resize(store: &Store, replicas: i32) -> Result<()> {
     let size = format!("{{\"replicas\": {replicas}}}");
     store.patch(&size).await
 }

@@ -94,6 +94,7 @@ pub struct CrashTest<'a> {
     watching: Watching,
     /// The leader's snapshot whose transfer continues after a crash.
     pub sent: Option<SnapshotHandle>,
+    pub sends_deltas: bool,
 }
 
 impl<'a> CrashTest<'a> {
@@ -109,6 +110,7 @@ impl<'a> CrashTest<'a> {
             recorder,
             watching,
             sent: None,
+            sends_deltas: false,
         }
     }
 
@@ -306,7 +308,13 @@ impl<'a> CrashTest<'a> {
     async fn resume(&self, mut driver: Driver) -> Result<(), String> {
         let history = &self.rig.history;
         if let Some(sent) = &self.sent {
-            let received = driver.receive(sent, usize::MAX).expect("all of it");
+            let received = match self.sends_deltas {
+                true => driver
+                    .receive_delta(sent, usize::MAX)
+                    .map_err(|it| it.to_string())?,
+                false => driver.receive(sent, usize::MAX),
+            };
+            let received = received.expect("all of it");
             if Some(received.position().index) > driver.applied().map(|applied| applied.index) {
                 driver.install(history, received).await;
                 self.compare(&driver, Some(history.id(sent.position().index)))

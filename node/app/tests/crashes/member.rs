@@ -21,6 +21,7 @@ use state::testing::name;
 use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
+use storage::shared_state::DeltaReceiver;
 use storage::snapshot::{Cleanup, Export, Position, SnapshotHandle, SnapshotReceiver};
 use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
 
@@ -349,6 +350,24 @@ impl Driver {
             receiver.write(offset, &chunk).unwrap();
         }
         None
+    }
+
+    /// Like `receive`, but leaves out the payloads that this member has.
+    pub fn receive_delta(
+        &self,
+        from: &SnapshotHandle,
+        chunks_max: usize,
+    ) -> io::Result<Option<SnapshotHandle>> {
+        let mut receiver = DeltaReceiver::begin(&self.disk.store);
+        let mut delta = from.delta(receiver.last_seq())?;
+        for _ in 0..chunks_max {
+            let chunk = delta.read(2_000)?;
+            if chunk.is_empty() {
+                return receiver.finish().map(Some);
+            }
+            receiver.write(&chunk)?;
+        }
+        Ok(None)
     }
 
     fn receive_anew(&self, from: &Export) -> Option<SnapshotHandle> {

@@ -43,6 +43,7 @@ pub async fn run_all() -> Report {
         install_over_a_shorter_log,
         install_over_strays,
         install_from_elsewhere,
+        delta_rounds,
         torn_tail,
         bad_newest_snapshot,
         full_log,
@@ -314,6 +315,32 @@ async fn install_from_elsewhere(rig: &Rig, report: &mut Report) {
     test.watch();
     member.install(&rig.history, sent).await;
     member.stop();
+    test.finish(report).await;
+}
+
+/// The first round builds on a snapshot and is interrupted. The second builds on its checkpoint, and meets a disk error.
+async fn delta_rounds(rig: &Rig, report: &mut Report) {
+    let leader = scratch();
+    let first = rig.history.snapshot(&leader.path().join("a"), 100).await;
+    let second = rig.history.snapshot(&leader.path().join("b"), 120).await;
+    let mut test = CrashTest::formatted(rig, "delta rounds");
+    (test.sent, test.sends_deltas) = (Some(second.clone()), true);
+    let mut member = before_checkpoints(rig, &test).await;
+    let recorder = test.watch();
+    for chunks in 2.. {
+        assert!(member.receive_delta(&first, chunks).unwrap().is_none());
+        if recorder.times(Step::PayloadsWrite) > 0 {
+            break;
+        }
+    }
+    let received = member.receive_delta(&first, usize::MAX).unwrap().unwrap();
+    member.install(&rig.history, received).await;
+    recorder.fail_once(Step::PayloadsWrite, io::ErrorKind::StorageFull);
+    member.receive_delta(&second, usize::MAX).unwrap_err();
+    let received = member.receive_delta(&second, usize::MAX).unwrap().unwrap();
+    member.install(&rig.history, received).await;
+    member.stop();
+    assert!(recorder.times(Step::PayloadsLink) > 0);
     test.finish(report).await;
 }
 

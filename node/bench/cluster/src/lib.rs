@@ -9,6 +9,7 @@ mod admin;
 mod backup;
 mod clients;
 mod dev;
+pub mod link;
 mod members;
 mod network;
 mod process;

@@ -14,6 +14,7 @@ use taskstore_wire::ports::Ports;
 use tempfile::TempDir;
 
 use crate::clients::SERVER_NAME;
+use crate::link::Link;
 use crate::network::Network;
 use crate::process::{Process, Signal};
 use crate::proxies::{Pair, Proxies};
@@ -191,6 +192,11 @@ impl Cluster {
     pub fn partition(&self, pairs: Vec<Pair>) {
         assert_eq!(self.network, Network::Proxied);
         self.proxies.cut(pairs);
+    }
+
+    /// The link to a member of a proxied network.
+    pub fn link(&self, index: usize) -> &Link {
+        &self.proxies.links[&index]
     }
 
     pub fn data_dir(&self, index: usize) -> PathBuf {

@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::{fs, io};
 
-use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+use crate::link::Link;
 
 /// Two members, by index.
 pub type Pair = (usize, usize);
@@ -20,6 +22,7 @@ pub struct Proxies {
     cut: watch::Sender<Vec<Pair>>,
     processes: watch::Sender<BTreeMap<usize, u32>>,
     listeners: BTreeMap<usize, JoinHandle<()>>,
+    pub(crate) links: BTreeMap<usize, Arc<Link>>,
 }
 
 impl Proxies {
@@ -29,12 +32,19 @@ impl Proxies {
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         let (cut, processes) = (self.cut.subscribe(), self.processes.subscribe());
+        let link = self.links.entry(member).or_default().clone();
         let accept = async move {
             while let Ok((inbound, _)) = listener.accept().await {
                 let processes = processes.borrow().clone();
                 // A caller that has already gone has no process.
                 if let Some(from) = caller(&inbound, &processes) {
-                    tokio::spawn(forward(inbound, target, (from, member), cut.clone()));
+                    tokio::spawn(forward(
+                        inbound,
+                        target,
+                        (from, member),
+                        cut.clone(),
+                        link.clone(),
+                    ));
                 }
             }
         };
@@ -70,6 +80,7 @@ async fn forward(
     to: SocketAddr,
     (from, into): Pair,
     mut cut: watch::Receiver<Vec<Pair>>,
+    link: Arc<Link>,
 ) {
     let is_cut = |cut: &Vec<Pair>| cut.contains(&(from, into)) || cut.contains(&(into, from));
     let mut now = cut.clone();
@@ -87,7 +98,14 @@ async fn forward(
     {
         return;
     }
-    let mut copy = std::pin::pin!(copy_bidirectional(&mut inbound, &mut outbound));
+    let ((from_caller, to_caller), (from_member, to_member)) = (inbound.split(), outbound.split());
+    let back = Link::default();
+    let mut copy = std::pin::pin!(async {
+        tokio::try_join!(
+            link.copy(from_caller, to_member),
+            back.copy(from_member, to_caller)
+        )
+    });
     loop {
         let silence = async { cut.wait_for(is_cut).await.is_ok() };
         tokio::select! {

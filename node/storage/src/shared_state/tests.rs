@@ -23,6 +23,7 @@ use state::model::{NewTask, TaskId, TaskState, TaskView, Token, payload_hash};
 use state::testing::{START_MS, claim_of, complete, id, name, task};
 
 mod checkpoints;
+mod deltas;
 
 const LARGE: usize = 1 << 20;
 

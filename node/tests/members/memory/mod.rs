@@ -118,63 +118,35 @@ async fn run_alone(
     .await;
 }
 
-/// Under a flood of overwrites: takes snapshots, makes a follower with a full state install a snapshot, and kills the
-/// leader. The flood pauses while a member catches up, because it can wrap the log faster than a snapshot installs.
+/// Takes snapshots, makes a follower with a full state install a snapshot, and kills the leader. The tenant must keep
+/// writing.
 async fn faults(limited: &mut Limited, tenant: &Tenant) {
-    let flood = async || overwrites(tenant).await;
+    snapshot_all(&limited.cluster).await;
     let follower = limited.cluster.follower().await.unwrap();
-    let install_snapshot = async {
-        snapshot_all(&limited.cluster).await;
-        let at_kill = kill(limited, follower).await;
-        until_purged(&limited.cluster, tenant, follower).await;
-        restart(limited, follower, at_kill).await;
-    };
-    repeat_during(Box::pin(install_snapshot), flood).await;
-    until_caught_up(&limited.cluster, follower).await;
-
-    let leader = limited.cluster.leader().await;
-    let fail_over = async {
-        let at_kill = kill(limited, leader).await;
-        restart(limited, leader, at_kill).await;
-    };
-    repeat_during(Box::pin(fail_over), flood).await;
-    until_caught_up(&limited.cluster, leader).await;
-}
-
-/// Returns the end of the leader's log after the kill.
-async fn kill(limited: &mut Limited, index: usize) -> u64 {
-    limited.cluster.kill(index);
-    let leader = limited.cluster.leader().await;
-    limited.cluster.raft(leader).await.last_log_index
-}
-
-/// Waits until the other members have purged all that their logs hold now.
-async fn until_purged(cluster: &Cluster, tenant: &Tenant, down: usize) {
+    limited.cluster.kill(follower);
     let written = || tenant.ledger.borrow().written_bytes;
-    let before = written();
-    for other in [(down + 1) % 3, (down + 2) % 3] {
+    let (cluster, at_kill) = (&limited.cluster, written());
+    for other in [(follower + 1) % 3, (follower + 2) % 3] {
         let is_purged = async || {
-            let missed = written() - before;
+            let missed = written() - at_kill;
             let live = metric(cluster, other, "taskstore_log_live_bytes").await?;
             ensure!(missed > live, "{missed} bytes missed, {live} in the log");
             Ok(())
         };
         cluster.wait("a purge", is_purged).await.unwrap();
     }
+    restart(limited, follower).await;
+    let leader = limited.cluster.leader().await;
+    limited.cluster.kill(leader);
+    restart(limited, leader).await;
 }
 
-/// Waits until the member has applied something that was written after its kill.
-async fn restart(limited: &mut Limited, index: usize, at_kill: u64) {
+/// Waits until the member has applied what the leader had at its start.
+async fn restart(limited: &mut Limited, index: usize) {
+    let leader = limited.cluster.leader().await;
+    let applied = limited.cluster.raft(leader).await.applied_index;
     limited.start(index);
     let cluster = &limited.cluster;
-    cluster
-        .until_raft(index, |it| it.applied_index > at_kill)
-        .await;
-}
-
-/// Waits until the member is ready, and has applied what the leader has now.
-async fn until_caught_up(cluster: &Cluster, index: usize) {
-    let applied = cluster.raft(cluster.leader().await).await.applied_index;
     cluster
         .until_raft(index, |it| it.applied_index >= applied)
         .await;
@@ -186,7 +158,10 @@ async fn until_caught_up(cluster: &Cluster, index: usize) {
 async fn overwrites_with_faults() {
     run(LIMIT_BYTES, async |limited, tenant, bystander| {
         while tenant.add_ballast().await {}
-        serves_during(bystander, Box::pin(faults(limited, tenant))).await;
+        let load = repeat_during(Box::pin(faults(limited, tenant)), async || {
+            overwrites(tenant).await
+        });
+        serves_during(bystander, load).await;
     })
     .await;
 }
@@ -233,7 +208,10 @@ async fn all_workloads_with_faults() {
                 );
                 tenant.complete_all(PAYLOADS).await;
             };
-            repeat_during(Box::pin(faults(limited, tenant)), traffic).await;
+            let faults = repeat_during(Box::pin(faults(limited, tenant)), async || {
+                overwrites(tenant).await
+            });
+            repeat_during(faults, traffic).await;
         };
         serves_during(bystander, Box::pin(load)).await;
     })
@@ -332,8 +310,7 @@ async fn a_restart_replays_more_log_than_fits_in_memory() {
         cluster.signal(follower, Signal::STOP).unwrap();
         fs::rename(&hidden, &snapshots).unwrap();
         limited.cluster.kill(follower);
-        limited.start(follower);
-        until_caught_up(&limited.cluster, follower).await;
+        restart(limited, follower).await;
     })
     .await;
 }

@@ -17,7 +17,7 @@ use super::{TASKSTORE, TIMEOUT};
 
 pub const CLUSTER: &str = "6b6cbf1e-6f58-4a3c-9d0c-0d4f3c1c2d11";
 /// Far below what the flag allows, so that a few hundred tasks reuse every segment.
-const SMALL_LOG: Geometry = Geometry {
+pub const SMALL_LOG: Geometry = Geometry {
     segment_bytes: 64 << 10,
     segments: 8,
 };
@@ -73,17 +73,13 @@ impl Cluster {
 
     /// Starts a store of `binary` on volumes with a `SMALL_LOG`.
     pub async fn with_small_logs(binary: &str, count: usize) -> Cluster {
-        Cluster::with_logs(SMALL_LOG, binary, count).await
-    }
-
-    pub async fn with_logs(log: Geometry, binary: &str, count: usize) -> Cluster {
         let mut cluster = Cluster::blank(count as u64);
         for index in 0..count {
             cluster.kill(index);
             let identity = cluster.volume_identity(index);
             Volume::open(&cluster.data_dir(index))
                 .unwrap()
-                .format(identity, log)
+                .format(identity, SMALL_LOG)
                 .unwrap();
             cluster.start_binary(index, binary);
         }

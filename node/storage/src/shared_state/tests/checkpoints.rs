@@ -23,7 +23,7 @@ const URGENT: Cleanup = Cleanup {
 };
 
 impl Member {
-    async fn with_checkpoints() -> Member {
+    pub(super) async fn with_checkpoints() -> Member {
         let mut member = Member::new();
         member.apply(vec![Command::SetLevel(Level::LATEST)]).await;
         member
