@@ -3,7 +3,7 @@
 macro_rules! described_enum {
     (
         $(#[$outer:meta])*
-        $name:ident, $describe:ident -> $row:ty {
+        $name:ident, $describe:ident $(($names:ident))? -> $row:ty {
             $(
                 $(#[$inner:meta])*
                 $variant:ident
@@ -21,7 +21,7 @@ macro_rules! described_enum {
         impl $name {
             // A description need not use all fields of its variant.
             #[allow(unused_variables)]
-            pub fn $describe(&self) -> $row {
+            pub fn $describe(&self $(, $names: $crate::world::Names<'_>)?) -> $row {
                 match self {
                     $(Self::$variant $(($($item),+))? $({ $($field),+ })? => $description,)+
                 }

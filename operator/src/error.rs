@@ -1,10 +1,9 @@
 //! Errors that end a reconcile early. Waiting is not an error: it is part of the plan.
 
-use crds::{MemberId, Reason};
+use crds::Reason;
 use kube::core::Status;
 
 use crate::certificates::CertificateError;
-use crate::world::short;
 
 /// Cause that the API server gives for a rejected create in a terminating namespace.
 const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
@@ -27,18 +26,15 @@ pub enum Error {
     /// Garbage collection has not deleted a previous cluster's object yet.
     #[error("{kind} {name} still belongs to a previous cluster with this name")]
     Earlier { kind: String, name: String },
-    #[error("{context} on {}: {} ({:?})", short(*member), source.message(), source.code())]
+    #[error("{context} on {pod}: {} ({:?})", source.message(), source.code())]
     Member {
-        member: MemberId,
+        pod: String,
         context: &'static str,
         #[source]
         source: Box<tonic::Status>,
     },
-    #[error("{context} on {}: not connected", short(*member))]
-    NotConnected {
-        member: MemberId,
-        context: &'static str,
-    },
+    #[error("{context} on {pod}: not connected")]
+    NotConnected { pod: String, context: &'static str },
     #[error("spec.recovery.fromClaims lists {claim}: {why}")]
     PvcUnusable { claim: String, why: String },
     #[error("certificates: {0}")]

@@ -2,13 +2,13 @@
 
 use crds::status::{BackupStatus, DrillOutcome};
 use crds::{TaskStoreCluster, TaskStoreClusterStatus, TaskStoreNamespace};
+use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
-use kube::{Resource, ResourceExt};
 use tracing::debug;
 
-use crate::actions::Action;
-use crate::status::{pod_names, transitions};
-use crate::world::{recorded, rfc3339};
+use crate::actions::ActionInfo;
+use crate::status::transitions;
+use crate::world::{Names, cluster_name, recorded, rfc3339};
 
 /// The API server rejects Events with longer fields.
 const ACTION_BYTES_MAX: usize = 128;
@@ -25,15 +25,14 @@ impl Events {
         Self(Recorder::new(client, reporter))
     }
 
-    pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: &Action) {
-        self.publish(to, event(action, &to.name_any()));
+    pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: ActionInfo) {
+        self.publish(to, event(action));
     }
 
     /// Publishes Events for changes in the status. Call it after the status was written.
     pub fn written(&self, cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) {
-        for it in transitions::between(recorded(cluster), status) {
-            let message = pod_names::in_text(&it.message, &cluster.name_any());
-            self.publish(cluster, build(it.warns, &it.reason, message));
+        for it in transitions::between(recorded(cluster), status, Names(cluster_name(cluster))) {
+            self.publish(cluster, build(it.warns, &it.reason, it.message));
         }
         for event in status_events(recorded(cluster).backup.as_ref(), status) {
             self.publish(cluster, event);
@@ -55,10 +54,8 @@ impl Events {
     }
 }
 
-fn event(action: &Action, cluster: &str) -> Event {
-    let info = action.info();
-    let message = pod_names::in_text(&info.note.unwrap_or(info.message), cluster);
-    build(info.warns, info.kind, message)
+fn event(info: ActionInfo) -> Event {
+    build(info.warns, info.kind, info.note.unwrap_or(info.message))
 }
 
 /// Events that differ only in their note are deduplicated and keep the first note, so the message is the `action` too.
@@ -110,13 +107,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::actions::{BackupAction, CertificateAction};
+    use crate::actions::{Action, BackupAction, CertificateAction};
 
     #[test]
     fn events_are_distinct_per_object_and_truncated() {
         let retired =
             |number| Action::from(CertificateAction::Delete(crds::MemberId::new(1, number)));
-        let event = |action: &Action| event(action, "demo");
+        let event = |action: &Action| event(action.info(Names("demo")));
         assert_eq!(
             event(&retired(1)).note.unwrap(),
             "delete certificate of demo-1-1"
@@ -186,11 +183,15 @@ mod tests {
                 version,
                 status: Box::new(status),
             }
-            .info()
+            .info(Names("demo"))
             .emits_event
         };
         assert!(!emits_event(BackupPhase::Running));
         assert!(emits_event(BackupPhase::Completed) && emits_event(BackupPhase::Failed));
-        assert!(!CertificateAction::EnsureClient.info().emits_event);
+        assert!(
+            !CertificateAction::EnsureClient
+                .info(Names("demo"))
+                .emits_event
+        );
     }
 }

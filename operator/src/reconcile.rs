@@ -97,7 +97,6 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
     let mut next = status::next(cluster, &observed, &plan, done.as_ref().err(), now);
     let old = recorded(stored);
     let held_until = scope.memory(|memory| memory.debounce.apply(old, &mut next, &observed, now));
-    status::pod_names::in_conditions(&mut next, scope.name());
     write_status(ctx, stored, next).await?;
     let wake_at = plan.wake_at.into_iter().chain(held_until).min();
     done.map(|()| requeue(scope, wake_at, now))

@@ -416,7 +416,7 @@ fn writes(action: &Action) -> Vec<String> {
         Action::Pod(PodAction::Delete(VersionedRef { member, .. }, _)) => {
             format!("delete pods/{}", pod(member))
         }
-        of_members => of_members.to_string(),
+        of_members => crate::world::text::describe(of_members),
     }]
 }
 

@@ -32,6 +32,7 @@ use tonic::{Request, Response, Status};
 use crate::effects::Effects;
 use crate::site::{ADDRESS, Site};
 use crate::stage::Stage;
+use crate::world::text;
 use crate::world::{Rejected, World};
 
 /// Longest time between two status messages, as in real members.
@@ -99,7 +100,7 @@ pub struct SimulatedMember {
 
 impl SimulatedMember {
     async fn act(&self, action: Action) -> Result<(), Status> {
-        let effect = action.to_string();
+        let effect = text::describe(&action);
         let done = self.site.act(action).await;
         self.respond(effect, done).await
     }
@@ -231,7 +232,7 @@ impl Admin for SimulatedMember {
             _ => Err(Rejected("another one leads")),
         };
         let done = self.site.call(reserve).await;
-        let members = self.respond(action.to_string(), done).await?;
+        let members = self.respond(text::describe(&action), done).await?;
         Ok(Response::new(v1::ReserveMembersResponse {
             member_ids: members.into_iter().map(|member| member.0).collect(),
         }))

@@ -11,18 +11,17 @@ use jiff::Timestamp;
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
 use crate::world::backups::Call;
-use crate::world::{list, short};
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    BackupAction, info -> ActionInfo {
+    BackupAction, info(names) -> ActionInfo {
         /// Checks that a member can write to the destination.
         CheckDestination(call: Call) => ActionInfo::new("CheckDestination",
-            format!("check backup destination from {}", short(call.member)), "the check leaves no objects behind")
+            format!("check backup destination from {}", names.of(call.member)), "the check leaves no objects behind")
             .no_event().tracked_in_memory();
 
         FindPredecessors(call: Call) => ActionInfo::new("FindPredecessors",
-            format!("search the bucket for predecessors from {}", short(call.member)), "it writes only the store's own record")
+            format!("search the bucket for predecessors from {}", names.of(call.member)), "it writes only the store's own record")
             .no_event().tracked_in_memory();
 
         /// Creates a TaskStoreBackup for a scheduled or safety backup.
@@ -35,7 +34,7 @@ described_enum! {
             name: String,
             /// Name and checksum of the previous backup.
             previous: Option<(String, String)>
-        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", short(call.member)),
+        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", names.of(call.member)),
             "backups are atomic and idempotent by name").no_event().tracked_in_memory();
 
         UpdateStatus { name: String, version: String, status: Box<TaskStoreBackupStatus> } => describe_backup(name, status);
@@ -43,7 +42,7 @@ described_enum! {
         /// Applies the retention policy, sparing `in_use`.
         Prune(call: Call, in_use: BTreeSet<String>) => {
             let but = if in_use.is_empty() { String::new() } else { format!(", also keeping {in_use:?}") };
-            ActionInfo::new("PruneBackups", format!("apply backup retention from {}{but}", short(call.member)),
+            ActionInfo::new("PruneBackups", format!("apply backup retention from {}{but}", names.of(call.member)),
                 "the spec was rechecked; the newest backup and those in use by a restore are kept").no_event().tracked_in_memory()
         };
 
@@ -77,16 +76,16 @@ described_enum! {
             /// The previous shipper, if this operator knows it.
             instead_of: Option<MemberId>
         } => {
-            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
-            ActionInfo::new("ShipLog", format!("ship log from {}{before}", short(call.member)),
+            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", names.of(before)));
+            ActionInfo::new("ShipLog", format!("ship log from {}{before}", names.of(call.member)),
                 "log shipping is idempotent, even from two members at once").tracked_in_memory()
         };
 
         ShipAtStop(call: Call, members: Vec<MemberId>) =>
-            ActionInfo::new("ShipLogAtStop", format!("let {} ship the log when they stop", list(members)),
+            ActionInfo::new("ShipLogAtStop", format!("let {} ship the log when they stop", names.list(members)),
                 "log shipping is idempotent, even from several members at once").no_event().tracked_in_memory();
         StopShipping(call: Call) => ActionInfo::new("StopShipping",
-            format!("stop shipping log from {}", short(call.member)), "the spec was rechecked").tracked_in_memory();
+            format!("stop shipping log from {}", names.of(call.member)), "the spec was rechecked").tracked_in_memory();
     }
 }
 

@@ -5,14 +5,13 @@ use crds::status::RotationStep;
 
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
-use crate::world::short;
 
 const IDEMPOTENT: &str =
     "an existing Secret is reused, and updates are conditional on the resourceVersion";
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    CertificateAction, info -> ActionInfo {
+    CertificateAction, info(names) -> ActionInfo {
         EnsureAuthority => ActionInfo::new("EnsureAuthority", "ensure certificate authority", IDEMPOTENT).no_event();
 
         /// Advances the CA rotation by one step.
@@ -35,10 +34,10 @@ described_enum! {
         EnsureClient => ActionInfo::new("EnsureClientCertificate", "ensure client certificate", IDEMPOTENT).no_event();
 
         Ensure(member: MemberId) => ActionInfo::new("EnsureCertificate",
-            format!("ensure certificate of {}", short(*member)), IDEMPOTENT).no_event();
+            format!("ensure certificate of {}", names.of(*member)), IDEMPOTENT).no_event();
 
         Delete(member: MemberId) => ActionInfo::new("DeleteCertificate",
-            format!("delete certificate of {}", short(*member)),
+            format!("delete certificate of {}", names.of(*member)),
             "the member's volume is retired, so it will not start again").log_only();
     }
 }

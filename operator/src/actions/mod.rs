@@ -9,7 +9,7 @@ mod objects;
 mod pods;
 mod volumes;
 
-use std::fmt;
+use crate::world::Names;
 
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
@@ -33,9 +33,9 @@ macro_rules! actions {
         })*
 
         impl Action {
-            pub fn info(&self) -> ActionInfo {
+            pub fn info(&self, names: Names<'_>) -> ActionInfo {
                 match self {
-                    $(Self::$kind(action) => action.info(),)*
+                    $(Self::$kind(action) => action.info(names),)*
                 }
             }
         }
@@ -49,10 +49,4 @@ actions! {
     Pod(PodAction)
     Member(MemberAction)
     Backup(BackupAction)
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.info().message)
-    }
 }

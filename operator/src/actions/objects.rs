@@ -36,7 +36,7 @@ const PATCHED: &str = "the patch is conditional on the resourceVersion";
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    ObjectAction, info -> ActionInfo {
+    ObjectAction, info(names) -> ActionInfo {
         Create(singleton: Singleton) =>
             ActionInfo::new("CreateFixture", format!("create {singleton:?}"), CREATED).heals().optional().log_only();
 

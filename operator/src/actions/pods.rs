@@ -7,7 +7,7 @@ use crds::MemberId;
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
 use crate::world::sizes::Memory;
-use crate::world::{StartMode, VersionedRef, short};
+use crate::world::{StartMode, VersionedRef};
 
 const NOT_SERVING: &str = "the member is not voting or serving; deleted by UID";
 
@@ -72,7 +72,7 @@ impl Impact {
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    PodAction, info -> ActionInfo {
+    PodAction, info(names) -> ActionInfo {
         Create { member: MemberId, volume_uid: String, start: StartMode, is_voter: bool } => {
             let role = if *is_voter { "voter" } else { "non-voter" };
             let source = match start {
@@ -86,19 +86,19 @@ described_enum! {
                 StartMode::Restore => " to restore a backup",
                 StartMode::Rewrite { .. } | StartMode::RewriteAny => " to recover its volume",
             };
-            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
+            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", names.of(*member)),
                 "its PVC was rechecked: same UID, not retired").heals().optional()
-                .note(format!("create pod {}{purpose}", short(*member)))
+                .note(format!("create pod {}{purpose}", names.of(*member)))
                 .recheck_first([Recheck::Volume(*member, volume_uid.clone())])
                 .recheck_first(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
-        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short(pod.member)),
+        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", names.of(pod.member)),
             "counting one more pod only makes the PDB stricter").log_only();
 
         Delete(pod: VersionedRef, why: DeleteReason) => ActionInfo::new("DeletePod",
-            format!("delete pod of {} ({why:?})", short(pod.member)), why.safety()).heals()
-            .note(format!("delete pod {}: {}", short(pod.member), why.cause()));
+            format!("delete pod of {} ({why:?})", names.of(pod.member)), why.safety()).heals()
+            .note(format!("delete pod {}: {}", names.of(pod.member), why.cause()));
 
         /// Changes the image in place. Only the member's container restarts.
         SetImage {
@@ -107,7 +107,7 @@ described_enum! {
             /// ID of the container that will be replaced.
             replaces: Option<String>,
             impact: Impact
-        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", short(pod.member)), impact.safety())
+        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", names.of(pod.member)), impact.safety())
             .heals().optional().recheck_first(impact.recheck(pod));
 
         /// Changes the images of app containers in place. The member keeps running.
@@ -119,24 +119,24 @@ described_enum! {
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
-            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
+            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", names.of(pod.member)),
                 "the member keeps running, and the change is rejected if the pod has changed").heals().optional()
         };
 
         /// Raises the memory of the member's container in place. A rejection is remembered.
         Resize(pod: VersionedRef, memory: Memory) => ActionInfo::new("ResizePod",
-            format!("resize memory of {} to {}", short(pod.member), memory.limit.0),
+            format!("resize memory of {} to {}", names.of(pod.member), memory.limit.0),
             "the member keeps running, and the change is rejected if the pod has changed");
 
         /// Updates the hash of a pod that was resized.
         MarkResized(pod: VersionedRef, memory: Memory) => ActionInfo::new("MarkResized",
-            format!("mark pod of {} resized", short(pod.member)),
+            format!("mark pod of {} resized", names.of(pod.member)),
             "its container has the new memory, and the change is rejected if the pod has changed").optional().log_only();
 
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
         Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short(pod.member)), impact.safety())
-            .note(format!("delete pod {} to recreate it from the current spec", short(pod.member)))
+            format!("delete pod of {} (Outdated)", names.of(pod.member)), impact.safety())
+            .note(format!("delete pod {} to recreate it from the current spec", names.of(pod.member)))
             .heals().optional().recheck_first(impact.recheck(pod));
     }
 }

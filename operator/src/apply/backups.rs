@@ -143,7 +143,8 @@ fn prepare(scope: &Scope<'_>, call: &Call) -> Result<PendingRequest> {
     let (member, context) = (call.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
     let position = address.zip(scope.memory(|memory| memory.tls.clone()));
-    let (target, tls) = position.ok_or(Error::NotConnected { member, context })?;
+    let pod = scope.names().of(member);
+    let (target, tls) = position.ok_or(Error::NotConnected { pod, context })?;
     Ok(PendingRequest {
         client: scope.ctx.backups.clone(),
         key: scope.key(),

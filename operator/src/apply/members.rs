@@ -21,7 +21,7 @@ use crate::actions::MemberAction;
 use crate::clients::calls::with_timeout;
 use crate::error::{Error, Result};
 use crate::world::capacity::{AppliedQuotas, Snapshot};
-use crate::world::{AppliedRules, Guard, Report, digest, identity, short};
+use crate::world::{AppliedRules, Guard, Report, digest, identity};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -135,9 +135,11 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
         }
         Err(status) if status.code() == Code::Unimplemented => {
             let why = "its image does not support access rules; set a newer one in spec.image";
-            return Err(call_error(member, context)(Status::unimplemented(why)));
+            return Err(call_error(scope.names().of(member), context)(
+                Status::unimplemented(why),
+            ));
         }
-        Err(status) => return Err(call_error(member, context)(status)),
+        Err(status) => return Err(call_error(scope.names().of(member), context)(status)),
     };
     // A founder loses the rules if it restarts before initialization, so they are sent again to the leader.
     if let Some(identity) = identity {
@@ -161,7 +163,7 @@ async fn set_quotas(scope: &Scope<'_>, leader: MemberId) -> Result {
     let rejected = match with_timeout(CALL_TIMEOUT, set).await {
         Ok(_) => None,
         Err(status) if status.code() == Code::InvalidArgument => Some(status.message().to_owned()),
-        Err(status) => return Err(call_error(leader, context)(status)),
+        Err(status) => return Err(call_error(scope.names().of(leader), context)(status)),
     };
     let applied = AppliedQuotas {
         incarnation: leader.incarnation(),
@@ -179,11 +181,11 @@ fn snapshot(scope: &Scope<'_>, wanted: Snapshot) -> Result {
     let taken = async move {
         match with_timeout(SNAPSHOT_TIMEOUT, client.snapshot(v1::SnapshotRequest {})).await {
             Ok(_) => {
-                info!(member = short(member), "snapshot taken");
+                info!(%member, "snapshot taken");
                 memory.with(&key, |memory| memory.responses.snapshot = Some(wanted));
             }
             Err(error) => {
-                warn!(member = short(member), %error, "failed to take a snapshot");
+                warn!(%member, %error, "failed to take a snapshot");
                 tokio::time::sleep(SNAPSHOT_RETRY).await;
             }
         }
@@ -206,7 +208,7 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
     let mut client = client(scope, member, "format")?;
     let formatted = async move {
         match with_timeout(CALL_TIMEOUT, client.format(request)).await {
-            Ok(_) => info!(member = short(member), "volume formatted"),
+            Ok(_) => info!(%member, "volume formatted"),
             Err(error) => {
                 warn!(%error, "failed to format volume");
                 tokio::time::sleep(FORMAT_RETRY).await;
@@ -276,7 +278,8 @@ fn named(scope: &Scope<'_>, member: MemberId) -> v1::Member {
 
 fn client(scope: &Scope<'_>, member: MemberId, context: &'static str) -> Result<Client> {
     let client = scope.ctx.members.client(&scope.key(), member);
-    client.ok_or(Error::NotConnected { member, context })
+    let pod = scope.names().of(member);
+    client.ok_or(Error::NotConnected { pod, context })
 }
 
 async fn call_member<T>(
@@ -287,17 +290,17 @@ async fn call_member<T>(
 ) -> Result<T> {
     let mut client = client(scope, member, context)?;
     let response = with_timeout(CALL_TIMEOUT, call(&mut client)).await;
-    let response = response.map_err(call_error(member, context))?;
+    let response = response.map_err(call_error(scope.names().of(member), context))?;
     Ok(response.into_inner())
 }
 
 /// A failed precondition means that the plan was stale. Other errors are reported in status and retried with backoff,
 /// so that a permanent one cannot cause a busy loop.
-fn call_error(member: MemberId, context: &'static str) -> impl FnOnce(Status) -> Error {
+fn call_error(pod: String, context: &'static str) -> impl FnOnce(Status) -> Error {
     move |source| match source.code() {
         Code::Aborted => Error::Stale { context },
         _ => Error::Member {
-            member,
+            pod,
             context,
             source: Box::new(source),
         },
@@ -310,10 +313,11 @@ mod tests {
 
     #[test]
     fn only_a_failed_precondition_is_stale() {
-        let outdated = call_error(MemberId(1), "set voters")(Status::aborted("term 3, not 2"));
+        let outdated =
+            call_error("demo-1-1".into(), "set voters")(Status::aborted("term 3, not 2"));
         assert!(matches!(outdated, Error::Stale { .. }), "{outdated}");
         let no = Status::failed_precondition("m4 is no learner");
-        let error = call_error(MemberId(1), "set voters")(no);
+        let error = call_error("demo-1-1".into(), "set voters")(no);
         assert_eq!(error.reason(), Some(crds::Reason::WaitingForMembers));
         assert!(error.to_string().contains("m4 is no learner"), "{error}");
     }

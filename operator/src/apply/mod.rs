@@ -34,13 +34,14 @@ pub use scope::Scope;
 
 pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
     let mut rejected = None;
-    for alike in actions.chunk_by(|one, other| one.info().kind == other.info().kind) {
+    let info = |action: &Action| action.info(scope.names());
+    for alike in actions.chunk_by(|one, other| info(one).kind == info(other).kind) {
         let context = "recheck cluster";
         scope.namespace.recheck(context, scope.cluster).await?;
         let done = join_all(alike.iter().map(|action| perform(scope, action)));
         for (action, done) in alike.iter().zip(done.await) {
             match done {
-                Err(error) if error.is_rejection() && action.info().is_optional => {
+                Err(error) if error.is_rejection() && info(action).is_optional => {
                     rejected.get_or_insert(error);
                 }
                 done => done?,
@@ -51,7 +52,7 @@ pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
 }
 
 async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
-    let info = action.info();
+    let info = action.info(scope.names());
     for fact in &info.rechecks {
         recheck(scope, fact).await?;
     }
@@ -65,10 +66,10 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
     };
     scope.ctx.metrics.action(info.kind, outcome.is_ok());
     if outcome.is_ok() && (info.emits_event || info.is_logged) {
-        info!(namespace = scope.namespace.name, cluster = scope.name(), %action, "done");
+        info!(namespace = scope.namespace.name, cluster = scope.name(), action = %info.message, "done");
     }
     if outcome.is_ok() && info.emits_event {
-        scope.ctx.events.done(scope.cluster, action);
+        scope.ctx.events.done(scope.cluster, info);
     }
     outcome
 }

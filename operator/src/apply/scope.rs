@@ -10,7 +10,7 @@ use crate::context::{ClusterMemory, Context};
 use crate::error::{Error, Result};
 use crate::observe::objects::owner;
 use crate::resources::label_of;
-use crate::world::{Key, Observed, Owner, VolumeState, cluster_name, identity, key, uid};
+use crate::world::{Key, Names, Observed, Owner, VolumeState, cluster_name, identity, key, uid};
 
 pub struct Scope<'a> {
     pub ctx: &'a Context,
@@ -34,6 +34,10 @@ impl<'a> Scope<'a> {
             namespace: Namespace::of(&ctx.client, cluster),
             cluster_id: known.map_or(uid(cluster), String::as_str).to_owned(),
         }
+    }
+
+    pub fn names(&self) -> Names<'_> {
+        Names(self.name())
     }
 
     pub fn name(&self) -> &str {

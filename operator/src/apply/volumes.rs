@@ -15,7 +15,7 @@ use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources::{self, label_of};
 use crate::world::sizes::{self, Resource};
-use crate::world::{Rejected, VersionedRef, short};
+use crate::world::{Rejected, VersionedRef};
 
 pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
@@ -102,7 +102,7 @@ async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result 
         message: reason(&api_status.message).to_owned(),
         at: clock::now(),
     };
-    let (member, error) = (short(volume.member), &rejected.message);
+    let (member, error) = (scope.names().of(volume.member), &rejected.message);
     warn!(member, error, "failed to expand PVC");
     scope.memory(|memory| {
         memory

@@ -56,7 +56,7 @@ enum Command {
     /// on pods/portforward.
     Switchover {
         cluster: String,
-        /// The new leader: a member such as m2, or its pod name. Default: the most up-to-date voter.
+        /// The new leader: the name of its pod. Default: the most up-to-date voter.
         #[arg(long)]
         to: Option<String>,
     },

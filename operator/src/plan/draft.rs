@@ -11,7 +11,7 @@ use super::reports::{AccessState, BackupReadiness, Condition, QuotaState, Rotati
 use super::waiting::{Ends, Waiting, patience_ends};
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
 use crate::world::backups::Requests;
-use crate::world::{self, Leader, Observed, Volume};
+use crate::world::{self, Leader, Names, Observed, Volume};
 
 /// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
 pub const OPERATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(10);
@@ -58,6 +58,7 @@ pub struct Draft<'a> {
     pub cluster: &'a TaskStoreCluster,
     pub observed: &'a Observed,
     pub now: Timestamp,
+    pub names: Names<'a>,
     /// Until an identity is recorded, only `init::identity` runs.
     pub identity: &'a Identity,
     pub recorded: &'a TaskStoreClusterStatus,
@@ -79,6 +80,7 @@ impl<'a> Draft<'a> {
             cluster,
             observed,
             now,
+            names: Names(world::cluster_name(cluster)),
             identity: world::identity(cluster).unwrap_or(&PLACEHOLDER),
             recorded,
             leader: observed.leader(recorded),
@@ -122,7 +124,7 @@ impl<'a> Draft<'a> {
     }
 
     pub fn wait(&mut self, waiting: Waiting) {
-        if waiting.info().ends == Ends::Usually
+        if waiting.info(self.names).ends == Ends::Usually
             && let Some(at) = patience_ends(self.cluster)
         {
             self.is_due_at(at);

@@ -7,7 +7,6 @@ use super::draft::Draft;
 use super::pod_diff::outdated;
 use super::replace::migration;
 use super::waiting::Waiting;
-use crate::world::list;
 
 pub fn explain(draft: &mut Draft<'_>) {
     let Some(job) = draft.job().filter(|_| !draft.plan.waiting.is_empty()) else {
@@ -45,12 +44,12 @@ pub fn explain(draft: &mut Draft<'_>) {
     let mut to_migrate = migration::pending(draft);
     to_migrate.retain(|it| voters.contains(it));
     if !to_migrate.is_empty() && !draft.is_migrating() {
-        changes.push(format!("migrating {}", list(&to_migrate)));
+        changes.push(format!("migrating {}", draft.names.list(&to_migrate)));
     }
     let mut to_update = outdated(draft.cluster, draft.observed, draft.now);
     to_update.retain(|it| voters.contains(it) && !draft.needs_another_node(*it));
     if !to_update.is_empty() && !matches!(job, Job::Rollout(_)) {
-        changes.push(format!("updating {}", list(&to_update)));
+        changes.push(format!("updating {}", draft.names.list(&to_update)));
     }
     if draft.cluster.spec.hibernated {
         changes.push("hibernation".to_owned());

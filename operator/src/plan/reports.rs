@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use taskstore_proto::level::Level;
 
 use crate::described_enum::described_enum;
-use crate::world::{SecretState, list, rfc3339};
+use crate::world::{Names, SecretState, rfc3339};
 
 pub type Condition = (State, Reason, String);
 
@@ -61,17 +61,20 @@ pub struct RotationProgress {
 }
 
 impl RotationProgress {
-    pub fn message(&self) -> String {
+    pub fn message(&self, names: Names<'_>) -> String {
         let message = match self.step {
             RotationStep::OldSigns => "the new CA is trusted and will start signing",
             RotationStep::NewSigns => "the new CA is signing and the old CA will be removed",
         };
         let mut waits = Vec::new();
         if !self.unreported.is_empty() {
-            waits.push(format!("{} can be reached", list(&self.unreported)));
+            waits.push(format!("{} can be reached", names.list(&self.unreported)));
         }
         if !self.behind.is_empty() {
-            waits.push(format!("the bundle is loaded by {}", list(&self.behind)));
+            waits.push(format!(
+                "the bundle is loaded by {}",
+                names.list(&self.behind)
+            ));
         }
         if let Some(until) = self.clients_until {
             waits.push(format!(
@@ -90,7 +93,7 @@ impl RotationProgress {
 described_enum! {
     /// Input for the AccessReady condition.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    AccessState, condition -> (Reason, String) {
+    AccessState, condition(names) -> (Reason, String) {
         Open => (Reason::RulesCount, "authorization is disabled".into());
 
         Applied => (Reason::RulesCount, "the rules in spec.access are in effect".into());
@@ -106,7 +109,7 @@ described_enum! {
 
         WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
             "spec.access takes effect once the pods of {} are recreated with a token for their app containers",
-            list(members),
+            names.list(members),
         ));
 
         Tokens(name: String, state: SecretState) => match state {

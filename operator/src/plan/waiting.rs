@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
-use crate::world::{RestoreProgress, SecretState, list, predecessors, recorded, rfc3339, short};
+use crate::world::{Names, RestoreProgress, SecretState, predecessors, recorded, rfc3339};
 
 const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
@@ -70,7 +70,7 @@ fn degraded_stall(reason: Reason, message: String) -> WaitInfo {
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Waiting, info -> WaitInfo {
+    Waiting, info(names) -> WaitInfo {
         Paused =>
             wait(Reason::PausedBySpec, "spec.paused is set; reconciliation is suspended until it is unset");
 
@@ -122,13 +122,13 @@ described_enum! {
 
         Inspection(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
             "inspecting existing volumes: {}; to skip a permanently lost volume, delete its PVC or label it \
-             taskstore.dev/retired=true", list(members),
+             taskstore.dev/retired=true", names.list(members),
         ));
 
         AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) =>
             stall(Reason::AdoptionBlocked, format!(
                 "only {present} intact volumes of the last membership ({}) were found, and quorum needs {needed}",
-                list(voters),
+                names.list(voters),
             ));
 
         NothingToAdopt => stall(Reason::AdoptionBlocked,
@@ -137,17 +137,17 @@ described_enum! {
         );
 
         PodsGone(members: Vec<MemberId>) => wait(Reason::WaitingForPodDeletion, format!(
-            "waiting for old pods to terminate: {}", list(members),
+            "waiting for old pods to terminate: {}", names.list(members),
         ));
 
         PodsStarting(members: Vec<MemberId>, problem: Option<String>) => {
             let problem = problem.as_ref().map_or(String::new(), |problem| format!(": {problem}"));
-            wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{problem}", list(members)))
+            wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{problem}", names.list(members)))
         };
 
         ImageUnavailable(members: Vec<MemberId>, problem: String) => stall(Reason::ImageUnavailable, format!(
             "cannot pull the image of {}: {problem}; fix or revert spec.image, or check spec.imagePullSecrets",
-            list(members),
+            names.list(members),
         ));
 
         Unschedulable {
@@ -160,50 +160,50 @@ described_enum! {
                 true => "; spec.scheduling.spread is Required, so each member needs its own node: add a node",
                 false => "",
             };
-            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {problem}{missing}", list(members)))
+            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {problem}{missing}", names.list(members)))
         };
 
         FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
-            "the pod of {} terminated right after starting; recreating it shortly", short(*member),
+            "the pod of {} terminated right after starting; recreating it shortly", names.of(*member),
         ));
 
         Reports(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
-            "waiting for members to report: {}", list(members),
+            "waiting for members to report: {}", names.list(members),
         ));
 
         VolumeLost(member: MemberId) => degraded(Reason::VolumeLost, format!(
-            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short(*member),
+            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", names.of(*member),
         ));
 
         /// The PVCs were recreated, perhaps by a backup tool, and there is no leader.
         VolumesRecreated(members: Vec<MemberId>) => degraded_stall(Reason::VolumeLost, format!(
             "the PVCs of {} were recreated, and members do not start on them automatically; to recover from these \
              volumes, delete this cluster with spec.storage.whenDeleted set to Retain, then recreate it with the PVCs \
-             in spec.recovery.fromClaims", list(members),
+             in spec.recovery.fromClaims", names.list(members),
         ));
 
         VolumesTerminating(members: Vec<MemberId>) => stall(Reason::VolumeLost, format!(
             "the PVCs of {} are terminating and will be lost when their pods stop, so the operator will not stop \
              them; with three or more members, delete one pod at a time and wait for its replacement to catch up; \
-             otherwise scale out first", list(members),
+             otherwise scale out first", names.list(members),
         ));
 
         HibernationBlocked(members: Vec<MemberId>) => degraded_stall(Reason::VolumeLost, format!(
             "cannot hibernate: the PVCs of {} are terminating and would be lost when their pods stop; unset \
-             spec.hibernated so that these members can be replaced", list(members),
+             spec.hibernated so that these members can be replaced", names.list(members),
         ));
 
         Damaged(member: MemberId, what: String) =>
-            degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short(*member)));
+            degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", names.of(*member)));
 
         TooOld(members: Vec<MemberId>, known: u32, needed: u32) => degraded_stall(Reason::MemberTooOld, format!(
             "{} cannot start: the image supports feature levels up to {known}, but the store is at {needed}; the \
-             volume is intact, so use a newer image", list(members),
+             volume is intact, so use a newer image", names.list(members),
         ));
 
         VolumeRetired(member: MemberId) => degraded_stall(Reason::VolumeRetired, format!(
             "the PVC of {} is labelled taskstore.dev/retired, but {0} is still a member; its pod is not recreated \
-             until the label is removed", short(*member),
+             until the label is removed", names.of(*member),
         ));
 
         TlsSecret(name: String, state: SecretState) => suspect(Reason::WaitingForCertificates, match state {
@@ -219,40 +219,40 @@ described_enum! {
         Initialized => wait(Reason::WaitingForLeader, "initialized; waiting for the first leader election");
 
         CatchUp(members: Vec<MemberId>) => wait(Reason::WaitingForCatchUp, format!(
-            "waiting for new members to catch up: {}", list(members),
+            "waiting for new members to catch up: {}", names.list(members),
         ));
 
         Behind(member: MemberId, progress: CatchUp) => wait(Reason::WaitingForCatchUp, format!(
-            "{} {progress}", short(*member),
+            "{} {progress}", names.of(*member),
         ));
 
         HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(
-            "transferring leadership from {} to {} before it stops", short(*from), short(*to),
+            "transferring leadership from {} to {} before it stops", names.of(*from), names.of(*to),
         ));
 
         NoSuccessor(leader: MemberId) => wait(Reason::WaitingForHandOver, format!(
-            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short(*leader),
+            "leader {} is about to stop, but no remaining voter is caught up enough to take over", names.of(*leader),
         ));
 
         Rejoin(member: MemberId) => wait(Reason::WaitingForCatchUp, format!(
-            "waiting for {} to be Ready and caught up after its update", short(*member),
+            "waiting for {} to be Ready and caught up after its update", names.of(*member),
         ));
 
         App(member: MemberId, problem: String) => wait(Reason::WaitingForPods, format!(
-            "waiting for the app containers of {} to be Ready after their update: {problem}", short(*member),
+            "waiting for the app containers of {} to be Ready after their update: {problem}", names.of(*member),
         ));
 
         AppStalled(member: MemberId, problem: String) => stall(Reason::AppNotReady, format!(
-            "the rolling update has stopped at {}: {problem}; fix or revert spec.template", short(*member),
+            "the rolling update has stopped at {}: {problem}; fix or revert spec.template", names.of(*member),
         ));
 
         UpdateBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
             "{} will be updated once all other voters are reachable, caught up and Ready; waiting for {}",
-            short(*next), list(by),
+            names.of(*next), names.list(by),
         ));
 
         PendingUpdates(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
-            "still to be updated, one at a time: {}", list(members),
+            "still to be updated, one at a time: {}", names.list(members),
         ));
 
         /// `needed_mib` is `None` if no limit has a budget that fits the data.
@@ -269,7 +269,7 @@ described_enum! {
         };
 
         Snapshot(member: MemberId) => wait(Reason::RollingOut, format!(
-            "waiting for {} to take a snapshot before it restarts with a lower memory limit", short(*member),
+            "waiting for {} to take a snapshot before it restarts with a lower memory limit", names.of(*member),
         ));
 
         /// `class` is set if some of the members need another storage class.
@@ -279,18 +279,18 @@ described_enum! {
                 None => "nodes that match the spec".to_owned(),
             };
             wait(Reason::Replacing, format!(
-                "migrating {} to {target}, one at a time; each serves until its replacement has caught up", list(members),
+                "migrating {} to {target}, one at a time; each serves until its replacement has caught up", names.list(members),
             ))
         };
 
         MigrationBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
-            "{} will be migrated once no voter is lost or fenced; waiting for {}", short(*next), list(by),
+            "{} will be migrated once no voter is lost or fenced; waiting for {}", names.of(*next), names.list(by),
         ));
 
         /// There is no leader, and these members cannot return to their nodes.
         Stranded(members: Vec<MemberId>) => degraded_stall(Reason::MemberUnschedulable, format!(
             "{} last ran on nodes that the spec now excludes, and cannot be migrated without a leader; revert the node \
-             selector or affinity, and change it again once the store is Ready", list(members),
+             selector or affinity, and change it again once the store is Ready", names.list(members),
         ));
 
         Queued { behind: &'static str, changes: Vec<String> } => wait(Reason::WaitingForMembers, format!(
@@ -302,21 +302,21 @@ described_enum! {
         ));
 
         VotersDown(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
-            "voters are down, lagging or not Ready: {}; evictions are blocked until they recover", list(members),
+            "voters are down, lagging or not Ready: {}; evictions are blocked until they recover", names.list(members),
         ));
 
         ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(
-            "{} will be replaced at {} unless it recovers first", short(*member), rfc3339(*at),
+            "{} will be replaced at {} unless it recovers first", names.of(*member), rfc3339(*at),
         ));
 
         ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
             "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; it will be replaced \
-             at {} unless it recovers first", short(*member), rfc3339(*at),
+             at {} unless it recovers first", names.of(*member), rfc3339(*at),
         ));
 
         /// The member may only be restarting.
         NothingToReplaceFrom(member: MemberId) => suspect(Reason::NothingToReplaceFrom, format!(
-            "{} is the only voter, so there is no replica to rebuild it from", short(*member),
+            "{} is the only voter, so there is no replica to rebuild it from", names.of(*member),
         ));
 
         /// `void` is the outdated nonce in the spec, if any.
@@ -327,12 +327,12 @@ described_enum! {
             stall(Reason::WaitingForAcknowledgement, format!(
                 "quorum is lost; to force a recovery, set spec.recovery.acknowledge to {nonce}: the store then \
                  restarts from {} alone and may lose the writes described in status.recovery.lossBound{given}",
-                short(*source),
+                names.of(*source),
             ))
         };
 
         Incarnations(member: MemberId) => wait(Reason::Recovering, format!(
-            "{} is checking the bucket for incarnations already in use", short(*member),
+            "{} is checking the bucket for incarnations already in use", names.of(*member),
         ));
 
         /// Pods of the old incarnation that are stuck terminating.
@@ -341,17 +341,17 @@ described_enum! {
             suspect(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
                     "the store will recover from {}, but its pod has not terminated; unset spec.recovery.acknowledge \
-                     to choose again", short(*source),
+                     to choose again", names.of(*source),
                 ),
                 false => format!(
                     "cannot confirm that the pods of {} have terminated: delete their nodes, or list {ids} in \
-                     spec.recovery.acceptUnconfirmed; they may still be serving clients that can reach them", list(members),
+                     spec.recovery.acceptUnconfirmed; they may still be serving clients that can reach them", names.list(members),
                 ),
             })
         };
 
         Rewrite(from: MemberId) =>
-            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short(*from)));
+            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", names.of(*from)));
 
         RestoreRequest { name: String, has_ended: bool } => match has_ended {
             false => wait(Reason::WaitingForRestore, format!(
@@ -364,7 +364,7 @@ described_enum! {
         };
 
         Restore(member: MemberId, filled: Option<RestoreProgress>) => {
-            let member = short(*member);
+            let member = names.of(*member);
             let message = match filled {
                 Some(RestoreProgress::Rejected(message)) => format!("nothing was restored: {message}"),
                 Some(RestoreProgress::Reading { percent: 100 }) =>
@@ -425,7 +425,7 @@ described_enum! {
 
         StandbyPinned(member: MemberId, at: Timestamp) => degraded(Reason::MemberUnschedulable, format!(
             "the volume of {} is on an unavailable node; the standby starts over on a new volume at {}",
-            short(*member), rfc3339(*at),
+            names.of(*member), rfc3339(*at),
         ));
 
         /// Why a standby is not simply following.
@@ -436,28 +436,28 @@ described_enum! {
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
-            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short(*member),
+            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", names.of(*member),
         ));
 
         Resizing(members: Vec<MemberId>) => wait(Reason::Resizing, format!(
-            "waiting for the memory of {} to be resized in place", list(members),
+            "waiting for the memory of {} to be resized in place", names.list(members),
         ));
 
         /// `sizes` is like `2Gi of memory`.
         Growth { members: Vec<MemberId>, sizes: String } => wait(Reason::Replacing, format!(
             "replacing {} with members that have {sizes}, one at a time; each serves until its replacement has caught \
-             up", list(members),
+             up", names.list(members),
         ));
 
         VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
-            "waiting for the PVCs of {} to expand", list(members),
+            "waiting for the PVCs of {} to expand", names.list(members),
         ));
 
         ExpansionRejected { members: Vec<MemberId>, message: String, remedy: Remedy } => {
             let otherwise = remedy.message();
             degraded_stall(Reason::VolumeGrowthRefused, format!(
                 "cannot expand the PVCs of {}: {message}; enable allowVolumeExpansion on the storage class, or \
-                 {otherwise}", list(members),
+                 {otherwise}", names.list(members),
             ))
         };
 
@@ -491,10 +491,10 @@ described_enum! {
 
 impl Waiting {
     pub fn reason(&self) -> Reason {
-        self.info().condition.1
+        self.info(Names::default()).condition.1
     }
 
-    pub fn message(&self) -> String {
-        self.info().condition.2
+    pub fn message(&self, names: Names<'_>) -> String {
+        self.info(names).condition.2
     }
 }

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use super::Session;
 use super::snapshot::snapshot;
 use crate::plan::{Plan, plan};
-use crate::world::{list, recorded, rfc3339, short};
+use crate::world::{Names, cluster_name, recorded, rfc3339};
 
 pub async fn run(session: &Session) -> Result<String> {
     let violations = blocking_violations(&session.cluster);
@@ -41,10 +41,10 @@ fn dry_run_error(cluster: &TaskStoreCluster) -> Option<&str> {
 }
 
 pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
-    let mut text = String::new();
+    let (mut text, names) = (String::new(), Names(cluster_name(cluster)));
     if plan.must_record(cluster) {
         text.push_str("The operator would first update the status:\n");
-        for line in status_changes(cluster, plan) {
+        for line in status_changes(cluster, plan, names) {
             text.push_str(&format!("  {line}\n"));
         }
     }
@@ -54,7 +54,7 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
             false => "The operator would:\n",
         });
         for action in &plan.actions {
-            let info = action.info();
+            let info = action.info(names);
             let unless = match info.is_tracked_in_memory {
                 true => " (unless the operator has already requested it)",
                 false => "",
@@ -66,11 +66,11 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     if !plan.waiting.is_empty() {
         text.push_str("Waiting:\n");
         for waiting in &plan.waiting {
-            text.push_str(&format!("  {}: {}\n", waiting.reason(), waiting.message()));
+            text += &format!("  {}: {}\n", waiting.reason(), waiting.message(names));
         }
     }
     if let Some(rotation) = &plan.rotation {
-        text.push_str(&format!("{}.\n", rotation.message()));
+        text.push_str(&format!("{}.\n", rotation.message(names)));
     }
     if text.is_empty() {
         text.push_str("Nothing to do: the cluster matches its spec.\n");
@@ -84,26 +84,29 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     text
 }
 
-fn status_changes(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
+fn status_changes(cluster: &TaskStoreCluster, plan: &Plan, names: Names<'_>) -> Vec<String> {
     let before = json!(recorded(cluster));
     let after = json!(plan.progress);
     let fields = [&before, &after].into_iter().filter_map(Value::as_object);
     let fields: BTreeSet<&String> = fields.flat_map(Map::keys).collect();
     let changed = fields.into_iter().filter(|it| before[it] != after[it]);
     let lines = changed.map(|field| match &plan.progress.operation {
-        Some(known) if field == "operation" => format!("{field}: {}", operation(known)),
+        Some(known) if field == "operation" => format!("{field}: {}", operation(known, names)),
         _ if after[field].is_null() => format!("{field}: none"),
         _ => format!("{field}: {}", after[field]),
     });
     lines.collect()
 }
 
-/// For example: `ScaleOut, step CatchUp, m4,m5, since …`.
-pub fn operation(operation: &Operation) -> String {
+/// For example: `ScaleOut, step CatchUp, demo-1-4, since …`.
+pub fn operation(operation: &Operation, names: Names<'_>) -> String {
     let job = operation.job.fields();
     let mut parts = vec![format!("{:?}, step {:?}", job.kind, job.step)];
-    parts.extend(Some(list(&job.members)).filter(|members| !members.is_empty()));
-    parts.extend(job.replaces.map(|old| format!("replaces {}", short(old))));
+    parts.extend(Some(names.list(&job.members)).filter(|members| !members.is_empty()));
+    parts.extend(
+        job.replaces
+            .map(|old| format!("replaces {}", names.of(old))),
+    );
     parts.push(format!("since {}", rfc3339(operation.started_at.0)));
     parts.join(", ")
 }

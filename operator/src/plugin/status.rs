@@ -10,7 +10,7 @@ use taskstore_wire::v1;
 
 use super::admin::{AdminConnector, leader};
 use super::{Session, plan, table};
-use crate::world::{recorded, rfc3339, short};
+use crate::world::{Names, cluster_name, recorded, rfc3339};
 
 pub async fn run(session: &Session) -> Result<String> {
     let live = live(session).await;
@@ -19,6 +19,7 @@ pub async fn run(session: &Session) -> Result<String> {
 
 /// Returns the leader's Raft status, which includes the lag of its peers.
 async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
+    let names = Names(cluster_name(&session.cluster));
     let admin = AdminConnector::open(session).await?;
     let members = recorded(&session.cluster).members.iter();
     let statuses = admin.statuses(members.map(|member| member.id)).await;
@@ -27,7 +28,7 @@ async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
     }
     let silent = statuses.into_iter().find_map(|(member, status)| {
         let error = status.err()?;
-        Some(error.context(format!("no leader is reachable; {}", short(member))))
+        Some(error.context(format!("no leader is reachable; {}", names.of(member))))
     });
     Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
@@ -37,7 +38,7 @@ pub fn render(
     name: &str,
     live: &Result<(MemberId, v1::RaftStatus)>,
 ) -> String {
-    let status = recorded(cluster);
+    let (status, names) = (recorded(cluster), Names(cluster_name(cluster)));
     let mut text = format!(
         "{name}: {} of {} voters Ready, {} desired\n",
         status.ready_replicas, status.replicas, cluster.spec.replicas
@@ -56,13 +57,13 @@ pub fn render(
             member
                 .catch_up
                 .iter()
-                .map(|it| format!("{} {it}\n", short(member.id))),
+                .map(|it| format!("{} {it}\n", member.pod)),
         );
     }
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
             "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
-            short(*leader),
+            names.of(*leader),
             raft.term,
             raft.last_log_index,
             raft.committed_index,
@@ -70,10 +71,10 @@ pub fn render(
         )),
         Err(error) => text += &format!("Replication lag is unknown: {error:#}\n"),
     }
-    text.extend(status.capacity.as_ref().map(capacity));
+    text.extend(status.capacity.as_ref().map(|it| capacity(it, names)));
     text.extend(status.namespaces.as_ref().map(namespaces));
     text.push_str(&match &status.operation {
-        Some(operation) => format!("\nOperation: {}\n", plan::operation(operation)),
+        Some(operation) => format!("\nOperation: {}\n", plan::operation(operation, names)),
         None => "\nNo operation in progress.\n".to_owned(),
     });
     text.push('\n');
@@ -84,7 +85,7 @@ pub fn render(
 
 fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let header = [
-        "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
+        "MEMBER", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
@@ -94,7 +95,6 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
             false => format!("{:?}", member.role),
         };
         [
-            short(member.id),
             member.pod.clone(),
             role,
             format!("{:?}", member.health),
@@ -108,12 +108,18 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
     table(header, rows)
 }
 
-fn capacity(capacity: &CapacityStatus) -> String {
+fn capacity(capacity: &CapacityStatus, names: Names<'_>) -> String {
     let budgets = [("memory", &capacity.memory), ("storage", &capacity.storage)];
     let rows = budgets.into_iter().map(|(resource, it)| {
         let [budget, used, history] =
             [&it.budget, &it.used, &capacity.history].map(|it| it.0.clone());
-        [resource.to_owned(), budget, used, history, short(it.member)]
+        [
+            resource.to_owned(),
+            budget,
+            used,
+            history,
+            names.of(it.member),
+        ]
     });
     let header = ["RESOURCE", "BUDGET", "USED", "HISTORY", "SET BY"];
     format!("\n{}", table(header, rows))

@@ -110,8 +110,9 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
             version: restore.resource_version().unwrap_or_default(),
             status: Box::new(next.status),
         });
-        if noted.info().emits_event {
-            ctx.events.done(restore.as_ref(), &noted);
+        let noted = noted.info(crate::world::Names(&restore.spec.cluster.name));
+        if noted.emits_event {
+            ctx.events.done(restore.as_ref(), noted);
         }
     }
     Ok(match polls {

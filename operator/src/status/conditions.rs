@@ -14,7 +14,7 @@ use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes}
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
 use crate::world::sizes::Resource;
-use crate::world::{Pod, SecretState, list, quorum, short};
+use crate::world::{Pod, SecretState, quorum};
 
 type TypedCondition = (ConditionType, Condition);
 
@@ -45,7 +45,7 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
     }
     if cluster.spec.access.is_some() {
         let access_state = plan.access_state.as_ref().map(|known| {
-            let (reason, message) = known.condition();
+            let (reason, message) = known.condition(view.names);
             (State::from(*known == AccessState::Applied), reason, message)
         });
         optional.push((ConditionType::AccessReady, access_state));
@@ -192,7 +192,7 @@ fn unusable_secret(view: &View<'_>) -> Option<(Reason, String)> {
         SecretState::Missing => Reason::SecretMissing,
         _ => Reason::SecretInvalid,
     };
-    Some((reason, Waiting::TlsSecret(name, state).message()))
+    Some((reason, Waiting::TlsSecret(name, state).message(view.names)))
 }
 
 fn quorate(view: &View<'_>) -> Condition {
@@ -220,7 +220,10 @@ fn quorate(view: &View<'_>) -> Condition {
     if let Some(offer) = &progress.recovery {
         for survivor in &offer.survivors {
             let LogId { term, index } = survivor.last_log;
-            message += &format!("; the log of {} ends at {term}.{index}", short(survivor.id));
+            message += &format!(
+                "; the log of {} ends at {term}.{index}",
+                view.names.of(survivor.id)
+            );
         }
         if let Some(bound) = &offer.loss_bound {
             message += &format!("; a forced recovery would lose {bound}");
@@ -236,10 +239,10 @@ pub fn format_violations(violations: &[Violation]) -> String {
 fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (cluster, observed, plan) = (view.cluster, view.observed, view.plan);
     if cluster.spec.paused {
-        let mut message = Waiting::Paused.message();
+        let mut message = Waiting::Paused.message(view.names);
         let outdated = outdated(cluster, observed, view.now);
         if !outdated.is_empty() {
-            let members = list(&outdated);
+            let members = view.names.list(&outdated);
             message += &format!("; a rolling update is pending for {members}");
         }
         return no(Reason::PausedBySpec, message);
@@ -261,13 +264,13 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     // A rejected restore takes precedence over an overdue operation, because this reason fails the TaskStoreRestore.
     let mut waiting = plan.waiting.iter();
     if let Some(rejected) = waiting.find(|wait| wait.reason() == Reason::RestoreRefused) {
-        return rejected.info().condition;
+        return rejected.info(view.names).condition;
     }
     let superseded = || notices::superseded(status).filter(|_| !view.is_hibernated());
     if let Some(stalled) = outage_remedy(view).or_else(superseded) {
         return stalled;
     }
-    let waits: Vec<String> = plan.waiting.iter().map(Waiting::message).collect();
+    let waits = Vec::from_iter(plan.waiting.iter().map(|it| it.message(view.names)));
     if let Some(wait) = stalled::wait(view) {
         return yes(wait.reason(), waits.join("; "));
     }
@@ -284,7 +287,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return yes(first.reason(), waits.join("; "));
     }
     if let Some(operation) = operation {
-        return in_progress(&operation.job);
+        return in_progress(view, &operation.job);
     }
     if view.is_hibernated() {
         let message = "stopping all members, because spec.hibernated is set";
@@ -293,13 +296,13 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             false => yes(Reason::Hibernating, message),
         };
     }
-    if let Some(action) = plan.actions.iter().find(|action| action.info().heals) {
-        return yes(Reason::Healing, action.to_string());
+    if let Some(action) = plan.actions.iter().find(|it| it.info(view.names).heals) {
+        return yes(Reason::Healing, action.info(view.names).message);
     }
     // A blocked rolling update ends its operation, and only the next plan says what it waits for.
     let outdated = outdated(cluster, observed, view.now);
     if !outdated.is_empty() {
-        return Waiting::PendingUpdates(outdated).info().condition;
+        return Waiting::PendingUpdates(outdated).info(view.names).condition;
     }
     match settled_note(view, status) {
         Some((reason, message)) => no(reason, format!("nothing to do; {message}")),
@@ -307,7 +310,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
 }
 
-fn in_progress(job: &Job) -> Condition {
+fn in_progress(view: &View<'_>, job: &Job) -> Condition {
     let (reason, how) = match job {
         Job::Bootstrap(_) => (Reason::Bootstrapping, ""),
         Job::Adopt(_) => (Reason::Adopting, ""),
@@ -319,8 +322,14 @@ fn in_progress(job: &Job) -> Condition {
         Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "replacing"),
     };
     let job = job.fields();
-    let earlier = job.replaces.map(|it| format!(" {how} {}", short(it)));
-    let (step, members, earlier) = (job.step, list(&job.members), earlier.unwrap_or_default());
+    let earlier = job
+        .replaces
+        .map(|it| format!(" {how} {}", view.names.of(it)));
+    let (step, members, earlier) = (
+        job.step,
+        view.names.list(&job.members),
+        earlier.unwrap_or_default(),
+    );
     yes(reason, format!("{step:?}: {members}{earlier}"))
 }
 
@@ -380,7 +389,7 @@ fn stable(view: &View<'_>) -> Condition {
             format!("{:?} is in progress", known.job.kind()),
         ),
         None => {
-            let message = format!("voters are {}", list(&membership.voters));
+            let message = format!("voters are {}", view.names.list(&membership.voters));
             yes(Reason::Uniform, message)
         }
     }
@@ -408,7 +417,7 @@ fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     // Certificates stay valid throughout a CA rotation.
     match &view.plan.rotation {
-        Some(rotation) => yes(Reason::RotatingAuthority, rotation.message()),
+        Some(rotation) => yes(Reason::RotatingAuthority, rotation.message(view.names)),
         None => yes(Reason::CertificatesLoaded, "all certificates are issued"),
     }
 }

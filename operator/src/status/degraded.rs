@@ -6,7 +6,7 @@ use crds::{MemberId, Reason};
 use super::view::{View, hibernated, not_initialized};
 use crate::plan::reports::{Condition, no, yes};
 use crate::plan::{Waiting, spread_paused_until};
-use crate::world::{PodProblem, list, rfc3339, short};
+use crate::world::{PodProblem, rfc3339};
 
 pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (observed, plan) = (view.observed, view.plan);
@@ -18,7 +18,7 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     if let Some(info) = plan
         .waiting
         .iter()
-        .map(Waiting::info)
+        .map(|it| it.info(view.names))
         .find(|it| it.degrades)
     {
         return info.condition;
@@ -26,10 +26,14 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     if let Some(damaged) = voters_where(&|member| member.health == Health::Damaged) {
         let report = observed.report_of(damaged[0]);
         let what = report.map_or(String::new(), |report| report.damage.clone());
-        return Waiting::Damaged(damaged[0], what).info().condition;
+        return Waiting::Damaged(damaged[0], what)
+            .info(view.names)
+            .condition;
     }
     if let Some(terminating) = voters_where(&|member| observed.is_volume_terminating(member.id)) {
-        return Waiting::VolumesTerminating(terminating).info().condition;
+        return Waiting::VolumesTerminating(terminating)
+            .info(view.names)
+            .condition;
     }
     if !view.is_initialized() {
         return not_initialized();
@@ -42,26 +46,29 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
         if let Some(PodProblem::Unschedulable(message)) = &pod.problem {
-            let message = format!("{} cannot be scheduled: {message}", short(pod.member));
+            let message = format!(
+                "{} cannot be scheduled: {message}",
+                view.names.of(pod.member)
+            );
             return yes(Reason::MemberUnschedulable, message);
         }
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
         if let Some(PodProblem::Container(message)) = &pod.problem {
-            let message = format!("{} is not running: {message}", short(pod.member));
+            let message = format!("{} is not running: {message}", view.names.of(pod.member));
             return yes(Reason::MemberDown, message);
         }
     }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
-        let message = format!("members are unreachable: {}", list(missing));
+        let message = format!("members are unreachable: {}", view.names.list(missing));
         return yes(Reason::MemberDown, message);
     }
     let is_alive = |id: MemberId| view.leader.is_none_or(|leader| leader.is_alive(id));
     let is_down =
         |member: &MemberStatus| !is_alive(member.id) || observed.pod_of(member.id).is_none();
     if let Some(down) = voters_where(&is_down) {
-        let message = format!("voters are unreachable: {}", list(&down));
+        let message = format!("voters are unreachable: {}", view.names.list(&down));
         return yes(Reason::MemberDown, message);
     }
     let is_full = |member: &&MemberId| {
@@ -69,26 +76,26 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         report.is_some_and(|report| report.is_disk_high_water)
     };
     if let Some(member) = observed.members.keys().find(is_full) {
-        let member = short(*member);
+        let member = view.names.of(*member);
         let message = format!("the disk of {member} is nearly full; creates are rejected");
         return yes(Reason::DiskHighWater, message);
     }
     if let Some(fenced) = voters_where(&|member| observed.was_fenced(member.id)) {
-        let members = list(&fenced);
+        let members = view.names.list(&fenced);
         let message = format!(
             "fenced by spec.fenced, so not serving clients or eligible as leader: {members}"
         );
         return yes(Reason::MemberFenced, message);
     }
     if let Some(lagging) = voters_where(&|member| member.health == Health::Lagging) {
-        let message = format!("voters are lagging: {}", list(&lagging));
+        let message = format!("voters are lagging: {}", view.names.list(&lagging));
         return yes(Reason::MemberLagging, message);
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
         if let Some(problem) = pod.app_problem() {
             let message = format!(
                 "the Service sends no clients to {}: {problem}",
-                short(pod.member)
+                view.names.of(pod.member)
             );
             return yes(Reason::AppNotReady, message);
         }
@@ -126,8 +133,7 @@ fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     Some(format!(
         "{} was evicted from node {node}, where its volume is; eviction of {} from the same node is blocked until it \
          is back",
-        short(waiting.id),
-        short(there.id)
+        waiting.pod, there.pod
     ))
 }
 
@@ -136,7 +142,7 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
     while let Some(one) = voters.next() {
         let other = voters.clone().find(|other| other.node == one.node);
         if let (Some(node), Some(other)) = (&one.node, other) {
-            let (one, other) = (short(one.id), short(other.id));
+            let (one, other) = (&one.pod, &other.pod);
             return Some(format!("{one} and {other} run on node {node}"));
         }
     }

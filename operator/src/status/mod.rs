@@ -12,7 +12,6 @@ mod gaps;
 mod members;
 mod notices;
 mod outage;
-pub mod pod_names;
 mod protection;
 mod stalled;
 mod standby;
@@ -27,7 +26,7 @@ use jiff::Timestamp;
 use crate::error::Error;
 use crate::plan::Plan;
 use crate::plan::reports::{no, unknown};
-use crate::world::{Observed, StartMode, cluster_name, recorded};
+use crate::world::{Names, Observed, StartMode, cluster_name, recorded};
 use view::View;
 
 pub use debounce::Debounce;
@@ -52,6 +51,7 @@ pub fn next(
         plan,
         leader,
         failure,
+        names: Names(cluster_name(cluster)),
         now,
     };
     let members = members::members(&view);

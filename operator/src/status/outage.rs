@@ -7,7 +7,7 @@ use crds::{MemberId, Reason};
 
 use super::view::View;
 use crate::plan::loss::{self, Loss};
-use crate::world::{Phase, Pod, list, recreate_from};
+use crate::world::{Phase, Pod, recreate_from};
 
 pub struct Remedy {
     pub message: String,
@@ -43,7 +43,7 @@ pub fn remedy(view: &View<'_>) -> Option<Remedy> {
     if let Some((offer, nonce)) = offer.and_then(|offer| Some((offer, offer.nonce.as_ref()?))) {
         return Some(Remedy::new(format!(
             "bring back {}, or force a recovery by setting spec.recovery.acknowledge to {nonce}",
-            list(&offer.missing)
+            view.names.list(&offer.missing)
         )));
     }
     let voters = progress.membership.iter();
@@ -68,7 +68,7 @@ fn recreated(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Remedy {
     let message = format!(
         "the PVCs of {} were recreated, perhaps by a backup tool, so these members cannot restart; to recover from \
          the volumes, {}",
-        list(voters.iter().filter(is_recreated)),
+        view.names.list(voters.iter().filter(is_recreated)),
         recreate_from(view.cluster, &claims(view, voters))
     );
     Remedy::stalled(Reason::VolumesRecreated, message)
@@ -100,7 +100,7 @@ fn lost(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Option<Remedy> {
 fn stopped(view: &View<'_>, voters: &BTreeSet<MemberId>) -> String {
     let observed = view.observed;
     let those = |is: &dyn Fn(MemberId) -> bool| {
-        let those = list(voters.iter().filter(|voter| is(**voter)));
+        let those = view.names.list(voters.iter().filter(|voter| is(**voter)));
         (!those.is_empty()).then_some(those)
     };
     let is_retired = |it| loss::volume(observed, it, None) == Some(Loss::VolumeRetired);

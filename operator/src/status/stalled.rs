@@ -11,7 +11,7 @@ pub fn wait<'a>(view: &View<'a>) -> Option<&'a Waiting> {
     let progress = &view.plan.progress;
     let is_idle = progress.operation.is_none() || progress.identity.is_none();
     let mut waits = view.plan.waiting.iter();
-    waits.find(|it| match it.info().ends {
+    waits.find(|it| match it.info(view.names).ends {
         Ends::ByIntervention => {
             is_idle || matches!(it, Waiting::ImageUnavailable(..) | Waiting::AppStalled(..))
         }

@@ -68,7 +68,12 @@ fn standby(view: &View<'_>, updates: &mut [(ConditionType, Condition)]) {
     for kind in [Ready, Quorate, MembershipStable] {
         replace(updates, kind, idle.clone());
     }
-    if !view.plan.waiting.iter().any(|wait| wait.info().degrades) {
+    if !view
+        .plan
+        .waiting
+        .iter()
+        .any(|wait| wait.info(view.names).degrades)
+    {
         replace(updates, Degraded, idle);
     }
     let is_settled = view.plan.waiting.is_empty()

@@ -10,8 +10,8 @@ use crds::status::{Operation, TaskStoreClusterStatus as Status};
 use crds::{ConditionType, Reason, quantity};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::world::Names;
 use crate::world::sizes::Resource;
-use crate::world::{list, short};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
@@ -29,12 +29,12 @@ fn normal(reason: &str, message: String) -> Transition {
     }
 }
 
-pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
+pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
     use ConditionType::{
         BackupConflict, CapacityAvailable, QuotasReady, ScalingLimited, TakeoverReady, Unprotected,
     };
-    let mut all = operations(old, new);
+    let mut all = operations(old, new, names);
     all.extend(search(old, new));
     all.extend(leader(old, new));
     all.extend(splits(old, new));
@@ -146,15 +146,15 @@ fn splits(old: &Status, new: &Status) -> Vec<Transition> {
     changed.map(describe).collect()
 }
 
-fn operations(old: &Status, new: &Status) -> Vec<Transition> {
+fn operations(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> {
     let (before, now) = (old.operation.as_ref(), new.operation.as_ref());
     if before.map(|it| &it.id) == now.map(|it| &it.id) {
         return Vec::new();
     }
     // An operation may end by being rolled back, so report the outcome instead of a success.
-    let voters = list(new.membership.iter().flat_map(|known| &known.voters));
-    let ended = before.and_then(name).map(|name| {
-        if let Some(cause) = rollout_pause(old, new) {
+    let voters = names.list(new.membership.iter().flat_map(|known| &known.voters));
+    let ended = before.and_then(|it| name(it, names)).map(|name| {
+        if let Some(cause) = rollout_pause(old, new, names) {
             return normal("OperationPaused", format!("{name} paused: {cause}"));
         }
         let message = match voters.is_empty() {
@@ -163,18 +163,18 @@ fn operations(old: &Status, new: &Status) -> Vec<Transition> {
         };
         normal("OperationEnded", message)
     });
-    let started = now.and_then(name);
+    let started = now.and_then(|it| name(it, names));
     let started = started.map(|name| normal("OperationStarted", format!("{name} started")));
     ended.into_iter().chain(started).collect()
 }
 
 /// Returns why a rolling update ended its operation early: it is blocked, or another operation takes priority.
-fn rollout_pause(old: &Status, new: &Status) -> Option<String> {
+fn rollout_pause(old: &Status, new: &Status, names: Names<'_>) -> Option<String> {
     let Job::Rollout(_) = old.operation.as_ref()?.job else {
         return None;
     };
     if let Some(next) = &new.operation {
-        return name(next).map(|next| format!("any remaining members wait for the {next}"));
+        return name(next, names).map(|next| format!("any remaining members wait for the {next}"));
     }
     let progressing = get(&new.conditions, ConditionType::Progressing)?;
     let is_unfinished = matches!(
@@ -185,13 +185,13 @@ fn rollout_pause(old: &Status, new: &Status) -> Option<String> {
 }
 
 /// `None` for a bootstrap, which the Events `Initialize` and `Serving` report.
-fn name(operation: &Operation) -> Option<String> {
+fn name(operation: &Operation, names: Names<'_>) -> Option<String> {
     Some(match &operation.job {
         Job::Bootstrap(_) => return None,
         Job::Adopt(_) => "adoption of existing volumes".into(),
         Job::ScaleOut(_) => "scale-out".into(),
         Job::ScaleIn(_) => "scale-in".into(),
-        Job::Replace(old, _) => format!("replacement of {}", short(*old)),
+        Job::Replace(old, _) => format!("replacement of {}", names.of(*old)),
         Job::Rollout(_) => "rolling update".into(),
         Job::Recover(_) => "forced recovery".into(),
         Job::RecoverClaims(_) => "recovery from existing volumes".into(),

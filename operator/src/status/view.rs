@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::error::Error;
 use crate::plan::reports::{Condition, no};
 use crate::plan::{self, Plan, Waiting};
-use crate::world::{Leader, Observed};
+use crate::world::{Leader, Names, Observed};
 
 pub struct View<'a> {
     pub cluster: &'a TaskStoreCluster,
@@ -15,6 +15,7 @@ pub struct View<'a> {
     pub plan: &'a Plan,
     pub leader: Option<Leader<'a>>,
     pub failure: Option<&'a Error>,
+    pub names: Names<'a>,
     pub now: Timestamp,
 }
 

@@ -1,19 +1,22 @@
-//! Compact formats for member IDs, times and hashes.
+//! Formats for members, times and hashes.
 
 use crds::MemberId;
 use crds::predecessor::Predecessor;
 use jiff::Timestamp;
 
-/// Returns a member's short name: `m3`, or `i2m3` in later incarnations.
-pub fn short(member: MemberId) -> String {
-    match member.incarnation() {
-        1 => format!("m{}", member.number()),
-        later => format!("i{later}m{}", member.number()),
-    }
-}
+/// Names the members of a cluster by their pods, which users can look up with kubectl. The default suits callers that
+/// discard the text.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Names<'a>(pub &'a str);
 
-pub fn list<'a>(members: impl IntoIterator<Item = &'a MemberId>) -> String {
-    Vec::from_iter(members.into_iter().copied().map(short)).join(",")
+impl Names<'_> {
+    pub fn of(self, member: MemberId) -> String {
+        crds::names::pod(self.0, member)
+    }
+
+    pub fn list<'a>(self, members: impl IntoIterator<Item = &'a MemberId>) -> String {
+        Vec::from_iter(members.into_iter().map(|it| self.of(*it))).join(", ")
+    }
 }
 
 /// Returns a hash of 16 hex digits. It is stored in status and on pods, so the algorithm must not change.

@@ -36,7 +36,7 @@ pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
 pub use cluster_domain::{ClusterDomain, InvalidDomain};
 pub use credentials::{Authority, Credentials, SecretState};
-pub use format::{digest, list, predecessors, rfc3339, short};
+pub use format::{Names, digest, predecessors, rfc3339};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
 pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, Resize, StartMode};

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::capacity::{assert_condition, condition, set_limit, status};
 use crate::world::autoscaling::Resizing;
+use crate::world::text;
 use crate::world::{World, m};
 
 use ConditionType::{Degraded, Progressing, Ready, ScalingLimited, Stalled};
@@ -86,7 +87,7 @@ impl Test {
                 .actions
                 .iter()
                 .filter(|_| self.crashes && !plan.must_record(&seen.0));
-            let crash_after = actions.position(|action| repeated.insert(action.to_string()));
+            let crash_after = actions.position(|action| repeated.insert(text::describe(action)));
             let done = world.reconcile_once(&seen, crash_after.map_or(usize::MAX, |at| at + 1));
             done.iter().for_each(|line| println!("  {line}"));
             if crash_after.is_some() {
@@ -102,7 +103,8 @@ impl Test {
                 (written.operation.is_none() && operator::world::job(&seen.0).is_some()).into(),
             );
             let events =
-                transitions::between(&seen.0.status.unwrap_or_default(), &written).into_iter();
+                transitions::between(&seen.0.status.unwrap_or_default(), &written, text::NAMES)
+                    .into_iter();
             self.events.extend(
                 events
                     .filter(|it| it.reason.starts_with("Scal"))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::world::World;
+use crate::world::text;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::conditions::get;
 use crds::destination::{Destination, Lineage};
@@ -30,10 +31,7 @@ fn backed_up() -> World {
 
 fn actions(world: &World) -> Vec<String> {
     let plan = world.plan();
-    plan.actions
-        .iter()
-        .map(|action| action.to_string())
-        .collect()
+    plan.actions.iter().map(text::describe).collect()
 }
 
 fn ready(world: &World) -> (String, String, String) {
@@ -389,7 +387,10 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     world.run_after(5);
     let (state, reason, words) = ready(&world);
     assert_eq!([state, reason], ["False", "LogNotShipped"]);
-    assert_eq!(words, "log shipping from m2 is failing: no right to write");
+    assert_eq!(
+        words,
+        "log shipping from demo-1-2 is failing: no right to write"
+    );
 }
 
 #[test]

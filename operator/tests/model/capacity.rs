@@ -1,5 +1,6 @@
 //! Tests quotas, `status.capacity`, and rolling updates that lower the memory limit.
 
+use crate::world::text;
 use crate::world::{World, m};
 use crds::cluster::VolumePolicy;
 use crds::conditions::get;
@@ -61,7 +62,7 @@ pub fn assert_condition(world: &World, kind: ConditionType, start: &str) {
 pub fn events(world: &mut World) -> Vec<String> {
     let before = status(world);
     world.run();
-    let all = transitions::between(&before, &status(world)).into_iter();
+    let all = transitions::between(&before, &status(world), text::NAMES).into_iter();
     Vec::from_iter(all.map(|it| it.reason + if it.warns { "!" } else { "" }))
 }
 
@@ -155,7 +156,7 @@ fn status_shows_the_budgets_and_full_namespaces() {
     let output = plugin::status::render(cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     let words = Vec::from_iter(output.split_whitespace()).join(" ");
     for line in [
-        "memory 332Mi 300Mi 20Mi m1 storage 4864Mi 300Mi 20Mi m1",
+        "memory 332Mi 300Mi 20Mi demo-1-1 storage 4864Mi 300Mi 20Mi demo-1-1",
         "CapacityAvailable False NamespaceFull 2 namespaces are full; namespace mail is full",
     ] {
         assert!(words.contains(line), "{output}");
@@ -215,7 +216,7 @@ fn each_member_takes_a_snapshot_before_it_restarts_with_a_lower_limit() {
     assert_condition(
         &world,
         Progressing,
-        "True RollingOut: waiting for m2 to take a snapshot",
+        "True RollingOut: waiting for demo-1-2 to take a snapshot",
     );
 
     world.contents.is_snapshot_stuck = false;

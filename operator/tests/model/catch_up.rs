@@ -38,7 +38,7 @@ fn an_operation_is_overdue_only_once_its_member_stops_gaining() {
         world.edit(|cluster| cluster.spec.replicas = 5);
         assert_eq!(
             after_minutes(&mut world, 45),
-            "WaitingForCatchUp: waiting for new members to catch up: m5; m5 is catching up (snapshot 2, 40% of 3Gi)"
+            "WaitingForCatchUp: waiting for new members to catch up: demo-1-5; demo-1-5 is catching up (snapshot 2, 40% of 3Gi)"
         );
         world.raft.catching_up.insert(m(5), progress(state));
         let condition = after_minutes(&mut world, 10);
@@ -48,7 +48,7 @@ fn an_operation_is_overdue_only_once_its_member_stops_gaining() {
         let shown =
             operator::plugin::status::render(&cluster, "demo", &Err(anyhow::anyhow!("offline")));
         assert!(
-            shown.contains(&format!("\nm5 {}\n", progress(state))),
+            shown.contains(&format!("\ndemo-1-5 {}\n", progress(state))),
             "{shown}"
         );
     }

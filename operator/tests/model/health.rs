@@ -9,6 +9,7 @@ use operator::plan::plan;
 use operator::status::{self, Debounce, transitions};
 use operator::world::{Lifecycle, Link, Observed, Owner, VolumeState, recorded};
 
+use crate::world::text;
 use crate::world::{World, m};
 
 const CLAIMS: &str = "[demo-1-1, demo-1-2, demo-1-3]";
@@ -156,9 +157,19 @@ fn a_single_restored_member_is_replaced() {
     world.lost.insert(m(2));
     world.edit(|cluster| cluster.status = None);
     world.run();
-    assert_says(&world, ConditionType::Degraded, "True VolumeLost", "m2");
+    assert_says(
+        &world,
+        ConditionType::Degraded,
+        "True VolumeLost",
+        "demo-1-2",
+    );
     world.run_after(600);
-    assert_says(&world, ConditionType::MembershipStable, "True", "m1,m3,m4");
+    assert_says(
+        &world,
+        ConditionType::MembershipStable,
+        "True",
+        "demo-1-1, demo-1-3, demo-1-4",
+    );
 }
 
 #[test]
@@ -190,8 +201,16 @@ fn a_store_that_is_down_names_the_action_that_brings_it_back() {
         (|world| lose(world, 3), "restore a backup", true),
         (|world| lose(world, 2), "spec.recovery.acknowledge to", true),
         (retire, "remove the label taskstore.dev/retired", true),
-        (kill_nodes, "the nodes or network of m1,m2,m3", false),
-        (break_image, "get the pods of m1,m2,m3 running", true),
+        (
+            kill_nodes,
+            "the nodes or network of demo-1-1, demo-1-2, demo-1-3",
+            false,
+        ),
+        (
+            break_image,
+            "get the pods of demo-1-1, demo-1-2, demo-1-3 running",
+            true,
+        ),
         (lose_secret, "fix Secret own", false),
     ] {
         let mut world = World::settled_with(3);
@@ -254,7 +273,7 @@ fn ready_outlasts_a_change_of_leader_or_voters_but_not_an_outage() {
                 (&now.summary, &now.members),
                 (&before.summary, &before.members)
             );
-            assert_eq!(transitions::between(&before, &now), []);
+            assert_eq!(transitions::between(&before, &now, text::NAMES), []);
             assert_eq!(glimpse(&mut world, debounce, |_| {}), None);
         }
         world.now = glimpse(&mut world, debounce, change).expect("a requeue");
@@ -284,13 +303,13 @@ fn events(world: &mut World) -> String {
         world.turn();
         world.done.clear();
         world.reconcile();
-        let actions = world.done.iter().map(|action| action.info());
+        let actions = world.done.iter().map(|action| action.info(text::NAMES));
         reasons.extend(
             actions
                 .filter(|it| it.emits_event)
                 .map(|it| it.kind.to_owned()),
         );
-        let changes = transitions::between(&before, &world.status()).into_iter();
+        let changes = transitions::between(&before, &world.status(), text::NAMES).into_iter();
         reasons.extend(changes.map(|it| it.reason + if it.warns { "!" } else { "" }));
     }
     reasons.dedup();

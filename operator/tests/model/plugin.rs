@@ -33,7 +33,7 @@ fn plan_shows_status_changes_actions_and_waits() {
         "{next}"
     );
     assert!(
-        act.contains("reserve 2 members at m1\n    safe: the reservation is idempotent"),
+        act.contains("reserve 2 members at demo-1-1\n    safe: the reservation is idempotent"),
         "{next}"
     );
 
@@ -74,7 +74,7 @@ fn status_shows_the_leader_and_replication_lag() {
         "{output}"
     );
     assert_eq!(
-        (line("m1 "), line("m2 "), line("m3 ")),
+        (line("demo-1-1 "), line("demo-1-2 "), line("demo-1-3 ")),
         ("0", "≤8", "unreachable"),
         "{output}"
     );
@@ -83,7 +83,7 @@ fn status_shows_the_leader_and_replication_lag() {
         "{output}"
     );
     assert!(
-        output.contains("Leader m1, term 4, last index 90, commit index 88"),
+        output.contains("Leader demo-1-1, term 4, last index 90, commit index 88"),
         "{output}"
     );
 
@@ -100,8 +100,8 @@ fn status_shows_the_operation_and_its_waits() {
     let (cluster, _) = world.look().expect("there is a cluster");
     let output = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     for words in [
-        "\nOperation: ScaleOut, step CatchUp, m4,m5, since ",
-        "waiting for new members to catch up: m4",
+        "\nOperation: ScaleOut, step CatchUp, demo-1-4, demo-1-5, since ",
+        "waiting for new members to catch up: demo-1-4",
     ] {
         assert!(output.contains(words), "{words}: {output}");
     }

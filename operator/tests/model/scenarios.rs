@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use crate::world::text;
 use crate::world::{Disk, World};
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
@@ -330,7 +331,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
                 let at = planned
                     .actions
                     .iter()
-                    .position(|action| action.to_string().starts_with(&last));
+                    .position(|action| text::describe(action).starts_with(&last));
                 let is_next = !planned.must_record(&seen.0);
                 let effects_max = at.filter(|_| is_next).map_or(usize::MAX, |at| at + 1);
                 let done = world.reconcile_once(&seen, effects_max);
@@ -387,7 +388,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         }
         ["until", "a", "backup", "is", "under", "way"] => {
             let member = world.until_under_way();
-            return vec![format!("at {}", operator::world::short(member))];
+            return vec![format!("at {}", text::short(member))];
         }
         ["replace", "operator"] => world.replace_operator(),
         ["bucket", "lacks", right] => world.bucket.lacks = Some((*right).to_owned()),

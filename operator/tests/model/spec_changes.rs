@@ -492,7 +492,10 @@ fn a_pod_with_a_terminating_pvc_is_never_deleted() {
         assert_eq!(world.objects.pods.len(), 3, "{change}");
         let reported = |kind| world.condition(kind);
         let degraded = reported(ConditionType::Degraded).message;
-        assert!(degraded.contains("the PVCs of m"), "{change}: {degraded}");
+        assert!(
+            degraded.contains("the PVCs of demo-1-"),
+            "{change}: {degraded}"
+        );
         let ready = reported(ConditionType::Ready).reason;
         assert_ne!(ready, Reason::Hibernated.as_str(), "{change}");
     }

@@ -13,6 +13,7 @@ use crate::standby::{
     assert_promoted, condition, only_member, primary, restore_status, takeover_ready,
 };
 use crate::world::World;
+use crate::world::text;
 
 fn conditions(world: &World) -> Vec<String> {
     let all = ConditionType::ALL.iter();
@@ -24,7 +25,7 @@ fn conditions(world: &World) -> Vec<String> {
 fn events(world: &mut World) -> Vec<String> {
     let before = world.status();
     world.run();
-    let all = transitions::between(&before, &world.status()).into_iter();
+    let all = transitions::between(&before, &world.status(), text::NAMES).into_iter();
     all.map(|it| format!("{}: {}", it.reason, it.message))
         .collect()
 }
@@ -153,7 +154,7 @@ fn a_restored_store_does_not_announce_the_splits_of_its_source() {
     world.run();
     let restored = world.status();
     assert!(restored.namespaces.is_some());
-    let events = transitions::between(&TaskStoreClusterStatus::default(), &restored);
+    let events = transitions::between(&TaskStoreClusterStatus::default(), &restored, text::NAMES);
     assert!(events.iter().all(|it| it.reason != "NamespacesMoved"));
 }
 

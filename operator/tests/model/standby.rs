@@ -12,6 +12,7 @@ use operator::world::standby::Blocker;
 use operator::world::{Lifecycle, RestoreProgress};
 use serde_json::json;
 
+use crate::world::text;
 use crate::world::{World, m};
 
 pub fn condition(world: &World, kind: ConditionType) -> String {
@@ -249,7 +250,11 @@ fn a_restore_that_drops_access_rules_or_backups_says_so() {
         condition(&world, ConditionType::Unprotected),
         "True AccessRulesDropped"
     );
-    let events = transitions::between(&TaskStoreClusterStatus::default(), &world.status());
+    let events = transitions::between(
+        &TaskStoreClusterStatus::default(),
+        &world.status(),
+        text::NAMES,
+    );
     let warning = events
         .iter()
         .find(|event| event.reason == "AccessRulesDropped");

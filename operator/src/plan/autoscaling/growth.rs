@@ -14,8 +14,8 @@ use crate::plan::draft::Draft;
 use crate::plan::loss::round_up;
 use crate::plan::maintenance::expansion;
 use crate::plan::waiting::Waiting;
+use crate::world::PodProblem;
 use crate::world::sizes::{Resource, is_larger_successor};
-use crate::world::{PodProblem, short};
 
 /// Each attempt creates a volume, and blocks node drains until it ends.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(15);
@@ -132,7 +132,8 @@ fn failure(
     }
     // A node autoscaler has until the deadline.
     let problem = draft.is_overdue().then(|| start_problem(draft, new))?;
-    let problem = problem.unwrap_or_else(|| format!("{} did not start in time", short(new)));
+    let problem =
+        problem.unwrap_or_else(|| format!("{} did not start in time", draft.names.of(new)));
     let cause = problem
         .contains("Insufficient memory")
         .then_some(Resource::Memory);

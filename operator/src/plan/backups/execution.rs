@@ -10,7 +10,7 @@ use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
 use crate::plan::reports::Validation;
 use crate::world::backups::{Attempts, Backup, BackupProgress, Reply, Request, Subject, latest};
-use crate::world::{rfc3339, short};
+use crate::world::rfc3339;
 
 pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, validation: &Validation) {
     let mut open = draft.observed.backups.open().into_iter();
@@ -99,7 +99,7 @@ fn follow(
             if let Some(attempts) = retry(draft, request, failure) {
                 return send(draft, scope, backup, attempts);
             }
-            let (member, message) = (short(request.call.member), &failure.message);
+            let (member, message) = (draft.names.of(request.call.member), &failure.message);
             waiting(backup, format!("{member}: {message}; retrying"))
         }
     };

@@ -11,7 +11,7 @@ use super::shipper;
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
 use crate::world::backups::{Attempts, Call, Reply, Request, Shipping, Subject, latest};
-use crate::world::{digest, short};
+use crate::world::digest;
 
 /// The request is repeated at this interval, which also stops a former shipper that was unreachable when it was
 /// replaced.
@@ -111,7 +111,7 @@ fn follow(
     draft: &mut Draft<'_>,
     request: &Request<Shipping>,
 ) -> (Option<Attempts>, Option<String>) {
-    let member = short(request.call.member);
+    let member = draft.names.of(request.call.member);
     let message = match &request.reply {
         Reply::Pending => last_error(draft),
         Reply::Received(report) if !report.problem.is_empty() => {

@@ -11,8 +11,8 @@ use super::scope::BackupScope;
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
 use crate::plan::reports::{Condition, no, yes};
+use crate::world::Leader;
 use crate::world::standby::{BucketSettings, TakeoverPhase};
-use crate::world::{Leader, list};
 
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving() else {
@@ -97,7 +97,7 @@ fn allow(draft: &mut Draft<'_>, leader: &Leader<'_>, scope: &BackupScope<'_>) ->
     let mut lacking = Vec::from_iter(leader.voters().iter().copied());
     lacking.retain(|voter| !scope.has_access(draft, *voter));
     if !lacking.is_empty() {
-        let members = list(&lacking);
+        let members = draft.names.list(&lacking);
         return pending(format!(
             "waiting for {members} to run with access to the bucket"
         ));

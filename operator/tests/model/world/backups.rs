@@ -203,7 +203,7 @@ impl World {
                 self.end_shipping(call.member);
                 self.objects.backups.requests.shipping = Some(order(call, sent_at));
             }
-            other => panic!("{other} is not about backups"),
+            other => panic!("{other:?} is not about backups"),
         }
         Ok(())
     }

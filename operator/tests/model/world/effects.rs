@@ -22,6 +22,7 @@ use operator::{certificates, resources};
 
 use super::World;
 use super::raft::{feature_level_max, serves};
+use super::text;
 
 /// A guard rejected the action, because the world has changed since the decision.
 #[derive(Debug, PartialEq)]
@@ -37,7 +38,7 @@ impl World {
         let outcome = self.carry_out(seen, action);
         assert!(
             !is_told_paused || outcome.is_err(),
-            "{action} while status says that the cluster is paused"
+            "{action:?} while status says that the cluster is paused"
         );
         outcome
     }
@@ -54,7 +55,7 @@ impl World {
                 return Err(Rejected("the budget is open"));
             }
         }
-        for fact in action.info().rechecks {
+        for fact in action.info(text::NAMES).rechecks {
             let Recheck::EarlierPodsGone {
                 source: from,
                 new: to,

@@ -7,6 +7,7 @@ use operator::error::Error;
 use operator::status;
 use operator::world::Observed;
 
+use super::text;
 use super::{Rejected, World};
 
 /// The fault that hits the effect.
@@ -244,7 +245,9 @@ impl World {
             for action in &thought.actions {
                 match self.faulty(seen, &thought, Effect::Act(action), effects) {
                     Then::GoesOn => {}
-                    Then::Failed(error) if action.info().is_optional && error.is_rejection() => {
+                    Then::Failed(error)
+                        if action.info(text::NAMES).is_optional && error.is_rejection() =>
+                    {
                         failure = Some(error);
                     }
                     Then::Failed(error) => {

@@ -27,6 +27,7 @@ pub mod server;
 mod services;
 pub mod sidecar;
 mod standby;
+pub mod text;
 mod triggers;
 mod trust;
 mod volumes;
@@ -342,11 +343,11 @@ impl World {
         for action in thought.actions.iter().take(effects_max) {
             match self.effect(seen, action) {
                 Ok(()) => {
-                    done.push(action.to_string());
+                    done.push(text::describe(action));
                     self.done.push(action.clone());
                 }
                 Err(Rejected(why)) => {
-                    done.push(format!("{action}: refused, {why}"));
+                    done.push(format!("{}: refused, {why}", text::describe(action)));
                     self.trigger_again(seen, Some(self.now));
                     break;
                 }
@@ -534,9 +535,15 @@ impl World {
             return Vec::new();
         };
         let planned = self.plan_for(&seen);
-        let waits = planned.waiting.iter().map(|waiting| waiting.message());
+        let waits = planned
+            .waiting
+            .iter()
+            .map(|it| text::abbreviated(|names| it.message(names)));
         let waits = waits.map(|words| format!("waits: {words}"));
-        let rotation = planned.rotation.iter().map(|rotation| rotation.message());
+        let rotation = planned
+            .rotation
+            .iter()
+            .map(|it| text::abbreviated(|names| it.message(names)));
         let rotation = rotation.map(|words| format!("beside: {words}"));
         waits.chain(rotation).collect()
     }
@@ -623,8 +630,8 @@ impl World {
         if let Some(config) = &self.raft.config {
             lines.push(format!(
                 "raft voters {} learners {}",
-                operator::world::list(&config.voters),
-                operator::world::list(&config.learners)
+                text::list(&config.voters),
+                text::list(&config.learners)
             ));
         }
         if self.raft.feature_level > 0 {
@@ -755,7 +762,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
                 "operation {:?} at {:?} of [{}]",
                 operation.kind,
                 operation.step,
-                operator::world::list(&operation.members)
+                text::list(&operation.members)
             ),
             None => "no operation".to_owned(),
         });
@@ -768,8 +775,8 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
     {
         words.push(format!(
             "voters {} learners {}",
-            operator::world::list(&membership.voters),
-            operator::world::list(&membership.learners)
+            text::list(&membership.voters),
+            text::list(&membership.learners)
         ));
     }
     if old_backup != *backup {
@@ -778,7 +785,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
         } else {
             "not accepted"
         };
-        let shipper = backup.shipper.map(operator::world::short);
+        let shipper = backup.shipper.map(text::short);
         let up_to = backup.scheduled_up_to.as_ref().map(|at| at.0.to_string());
         let shipped = match &backup.unshipped_since {
             Some(_) => "not shipped",
@@ -793,7 +800,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
     if old.recovery != new.recovery {
         words.push(match &new.recovery {
             Some(offer) => match offer.source {
-                Some(source) => format!("recovery from {}", operator::world::short(source)),
+                Some(source) => format!("recovery from {}", text::short(source)),
                 None => "a lost majority".to_owned(),
             },
             None => "no recovery".to_owned(),

@@ -15,7 +15,6 @@ use crate::plan::waiting::Waiting;
 use crate::world::backups::Backup;
 use crate::world::{
     InPlaceRestore, Lifecycle, Phase, PodProblem, Report, RestoreProgress, StartMode, cluster_name,
-    short,
 };
 
 pub fn prepare(draft: &mut Draft<'_>) {
@@ -57,7 +56,12 @@ fn fill(
     match (report, filled) {
         (Some(report), _) if report.phase == Phase::Damaged => {
             let damaged = Waiting::Damaged(new, report.damage.clone());
-            set_phase(draft, restore, RestorePhase::Failed, damaged.message());
+            set_phase(
+                draft,
+                restore,
+                RestorePhase::Failed,
+                damaged.message(draft.names),
+            );
         }
         (_, Some(RestoreProgress::IncarnationTaken(highest))) if highest >= new.incarnation() => {
             // The next member gets a new PVC, because none is reassigned while the store is serving.
@@ -81,7 +85,7 @@ fn fill(
         (None, _) if draft.is_overdue() && waits.is_some() => {
             let problem = waits.and_then(|pod| pod.problem.as_ref());
             let message = problem.map_or("the kubelet reports no reason", PodProblem::message);
-            let new = short(new);
+            let new = draft.names.of(new);
             let message = format!("timed out waiting for the pod of {new} to start: {message}");
             set_phase(draft, restore, RestorePhase::Failed, message);
         }
@@ -242,7 +246,7 @@ fn end(draft: &mut Draft<'_>, restore: Option<&InPlaceRestore>, new: MemberId) {
             set_phase(draft, restore, RestorePhase::Completed, String::new())
         }
         Some(restore) => {
-            let message = format!("waiting for {} to start serving", short(new));
+            let message = format!("waiting for {} to start serving", draft.names.of(new));
             set_phase(draft, restore, RestorePhase::Starting, message);
         }
         None => {}

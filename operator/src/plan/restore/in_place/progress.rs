@@ -9,7 +9,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
-use crate::plan::waiting::Waiting;
 use crate::world::{InPlaceRestore, Lifecycle, Volume, VolumeState};
 
 /// Returns the current step, and the TaskStoreRestore unless it was deleted or has finished.
@@ -58,7 +57,7 @@ fn missing_target_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<S
 
 /// Copies the cluster's waits into the restore's status.
 pub fn report_waits(draft: &mut Draft<'_>, restore: &InPlaceRestore, phase: RestorePhase) {
-    let message: Vec<String> = draft.plan.waiting.iter().map(Waiting::message).collect();
+    let message = Vec::from_iter(draft.plan.waiting.iter().map(|it| it.message(draft.names)));
     set_phase(draft, restore, phase, message.join("; "));
 }
 
