@@ -14,7 +14,7 @@ use crate::clock;
 use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
 use crate::world::Rejected;
-use crate::world::sizes::{Resource, is_larger_successor};
+use crate::world::sizes::{Resource, larger_successor};
 
 const OURS: &str = "taskstore.dev/";
 
@@ -41,7 +41,7 @@ pub async fn create_for_member<K: Namespaced>(
 ) -> Result {
     let created = create(scope, context, object).await;
     let rejection = created.as_ref().err().filter(|error| error.is_rejection());
-    if let Some(error) = rejection.filter(|_| is_larger_successor(scope.cluster, subject.0)) {
+    if let Some(error) = rejection.filter(|_| larger_successor(scope.cluster) == Some(subject.0)) {
         let (message, at) = (error.to_string(), clock::now());
         scope.memory(|memory| {
             memory.responses.rejected_successor = Some(Rejected {

@@ -32,7 +32,7 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
                 // Only a member itself reports keys of tokens that it does not know.
                 || cluster.spec.access.is_some()
                 // Or that its disk is filling up.
-                || Resource::Storage.max(cluster).is_some()
+                || Resource::Storage.size(cluster).max.is_some()
                 || leader.id == pod.member
                 || !leader.raft.membership.contains(pod.member)
                 // A member that the leader does not reach may report the reason itself.

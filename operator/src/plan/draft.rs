@@ -1,16 +1,21 @@
 //! `Plan`, and the `Draft` that the planning phases build it in.
 
+use std::collections::BTreeMap;
+
 use crds::job::{BootstrapStep, Job};
 use crds::status::{BackupStatus, Identity, MemberStatus, Operation};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::pod_diff::DesiredPod;
-use super::reports::{AccessState, BackupReadiness, Condition, QuotaState, RotationProgress};
+use super::remedy::{Desired, Remedies};
+use super::reports::{
+    AccessState, BackupReadiness, Condition, QuotaState, RotationProgress, Scaling,
+};
 use super::waiting::{Ends, Waiting, patience_ends};
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
 use crate::world::backups::Requests;
+use crate::world::sizes::{Resource, Size};
 use crate::world::{self, Leader, Names, Observed, Volume};
 
 /// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
@@ -32,8 +37,8 @@ pub struct Plan {
     pub quota_state: Option<QuotaState>,
     /// The TakeoverReady condition, as far as a standby's member or a primary's leader reports it.
     pub takeover: Option<Condition>,
-    /// The ScalingLimited condition. `None` leaves it unchanged.
-    pub scaling: Option<Condition>,
+    /// Empty leaves the ScalingLimited condition unchanged.
+    pub scaling: Vec<Scaling>,
 }
 
 impl Plan {
@@ -63,7 +68,8 @@ pub struct Draft<'a> {
     pub identity: &'a Identity,
     pub recorded: &'a TaskStoreClusterStatus,
     pub leader: Option<Leader<'a>>,
-    pub desired: DesiredPod<'a>,
+    pub desired: Desired<'a>,
+    remedies: BTreeMap<MemberId, Remedies>,
     pub plan: Plan,
     /// The members of each merged wait, by its index in `plan.waiting`.
     shared: Vec<(usize, Vec<MemberId>)>,
@@ -76,7 +82,7 @@ impl<'a> Draft<'a> {
             progress: recorded.clone(),
             ..Plan::default()
         };
-        Self {
+        let mut draft = Self {
             cluster,
             observed,
             now,
@@ -84,10 +90,31 @@ impl<'a> Draft<'a> {
             identity: world::identity(cluster).unwrap_or(&PLACEHOLDER),
             recorded,
             leader: observed.leader(recorded),
-            desired: DesiredPod::of(cluster, observed, now),
+            desired: Desired::of(cluster, observed, now),
+            remedies: BTreeMap::new(),
             plan,
             shared: Vec::new(),
+        };
+        let with_pods = observed.pods.values().map(|it| it.member);
+        for member in with_pods.chain(observed.volumes.values().map(|it| it.member)) {
+            let volume = draft.own_volume(member);
+            let compare = || draft.desired.remedies(member, volume);
+            draft.remedies.entry(member).or_insert_with(compare);
         }
+        draft
+    }
+
+    pub fn remedies(&self, member: MemberId) -> Remedies {
+        self.remedies.get(&member).cloned().unwrap_or_default()
+    }
+
+    pub fn voters_with(&self, needs: impl Fn(Remedies) -> bool) -> Vec<MemberId> {
+        let voters = self.voters().into_iter();
+        voters.filter(|it| needs(self.remedies(*it))).collect()
+    }
+
+    pub fn size(&self, resource: Resource) -> Size {
+        resource.pick(self.desired.memory, self.desired.storage)
     }
 
     /// Returns the leader, once the store is recorded as initialized.

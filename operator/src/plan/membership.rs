@@ -3,8 +3,7 @@
 //! its pod is deleted.
 //!
 //! The leader's committed membership is the only source of truth; pods never change it. An operation can be rolled back
-//! until its joint change is issued. Scaling takes priority over replacement, because a scale-in removes lost members
-//! first.
+//! until its joint change is issued.
 
 use crds::job::Job;
 
@@ -13,9 +12,8 @@ use super::draft::Draft;
 use super::waiting::Waiting;
 use super::{budget, replace, scale};
 
-/// Starts or completes an operation. Runs before the phases that read the roster, so that they see the one that status
-/// records.
-pub fn plan(draft: &mut Draft<'_>) {
+/// Ends a change that has completed or has been rolled back.
+pub fn review(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving().filter(|it| !it.raft.membership.is_joint()) else {
         return;
     };
@@ -23,10 +21,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         Some(Job::ScaleOut(step)) => scale::is_out_over(draft, leader, step),
         Some(Job::ScaleIn(step)) => scale::is_in_over(draft, leader, step),
         Some(Job::Replace(old, step)) => replace::is_over(draft, leader, *old, step),
-        Some(_) => false,
-        None if draft.is_changing() => false,
-        None if draft.replicas() == leader.voters().len() => return replace::begin(draft, &leader),
-        None => return scale::begin(draft, &leader),
+        _ => false,
     };
     if is_over {
         // `retirement` retires the volumes of members that never joined.

@@ -17,12 +17,14 @@ mod membership;
 mod pod_diff;
 mod queued;
 mod recover;
+mod remedy;
 mod replace;
 pub mod reports;
 mod restore;
 mod rollout;
 mod roster;
 mod scale;
+mod scheduler;
 mod waiting;
 
 use crds::TaskStoreCluster;
@@ -90,9 +92,7 @@ fn phases(draft: &mut Draft<'_>) {
 
     // Start at most one operation, then close the PDB before anything disrupts a member.
     in_place::begin(draft);
-    membership::plan(draft);
-    rollout::plan(draft);
-    replace::spread::plan(draft);
+    scheduler::plan(draft);
     budget::plan(draft);
 
     // Create PVCs and pods, and advance the operation.
@@ -111,7 +111,7 @@ fn phases(draft: &mut Draft<'_>) {
     feature_level::plan(draft);
     access::plan(draft);
     quotas::plan(draft);
-    replace::migration::explain(draft);
+    replace::explain_migration(draft);
     queued::explain(draft);
 
     // Backups come last, so that the store never waits for a bucket.

@@ -7,7 +7,7 @@ use crds::{MemberId, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::resources::{pod as rendered, revisions, sidecar};
-use crate::world::sizes::{self, Memory, Resource};
+use crate::world::sizes::{self, Memory, Resource, Size};
 use crate::world::{
     App, Lifecycle, Observed, Owner, Pod, PodPhase, Resize, StartMode, audiences, recorded,
 };
@@ -42,6 +42,7 @@ pub struct DesiredPod<'a> {
     hashes: BTreeMap<u32, String>,
     /// By pod name, the memory of pods that match the spec with another memory.
     other_memory: BTreeMap<&'a str, Memory>,
+    memory: Size,
     cluster: &'a TaskStoreCluster,
     observed: &'a Observed,
     now: Timestamp,
@@ -77,6 +78,7 @@ impl<'a> DesiredPod<'a> {
             old_nodes: &observed.old_nodes,
             other_memory: other_memory.collect(),
             hashes,
+            memory: Resource::Memory.size(cluster),
             cluster,
             observed,
             now,
@@ -132,13 +134,13 @@ impl<'a> DesiredPod<'a> {
             return false;
         };
         let (limit, cluster) = (memory.limit_bytes(), self.cluster);
-        if limit == 0 || limit > Resource::Memory.wanted(cluster) {
+        if limit == 0 || limit > self.memory.wanted() {
             return false;
         }
         let is_serving = pod.start == StartMode::Serve && pod.runs();
-        match Resource::Memory.is_automatic(cluster) {
+        match self.memory.is_automatic() {
             // Nobody is watching, and a larger pod may not fit, so a serving pod is never deleted in order to grow.
-            true => is_serving || limit >= Resource::Memory.current(cluster),
+            true => is_serving || limit >= self.memory.current,
             // Members without budgets read their limit only at startup, and so does a variable that refers to it.
             false => {
                 let reads_resources = |it: &EnvVar| {
@@ -156,10 +158,10 @@ impl<'a> DesiredPod<'a> {
 
     /// Returns the memory that a pod should be resized to, until its hash says that it has been.
     pub fn resize(&self, pod: &Pod) -> Option<Memory> {
-        let wanted = Memory::grown(self.cluster, Resource::Memory.wanted(self.cluster))?;
+        let wanted = Memory::grown(self.cluster, self.memory.wanted())?;
         let is_current = match self.other_memory.get(pod.name.as_str()) {
             Some(memory) => *memory == wanted,
-            None => wanted.limit_bytes() == Resource::Memory.current(self.cluster),
+            None => wanted.limit_bytes() == self.memory.current,
         };
         let is_kept = pod.start == StartMode::Serve
             && pod.lifecycle == Lifecycle::Present
@@ -171,7 +173,7 @@ impl<'a> DesiredPod<'a> {
 
     /// Returns why a pod does not get the wanted memory in place.
     pub fn resize_problem(&self, pod: &Pod) -> Option<String> {
-        let wanted = Resource::Memory.wanted(self.cluster);
+        let wanted = self.memory.wanted();
         let rejected = self.observed.responses.rejected_resize.get(&pod.member);
         match &pod.resize {
             _ if pod.memory_limit != Some(wanted) => {
@@ -186,17 +188,13 @@ impl<'a> DesiredPod<'a> {
             Resize::Done | Resize::InProgress => None,
         }
     }
-
-    /// Returns the pending change if it needs a container restart.
-    pub fn restart(&self, pod: &Pod) -> Option<PodChange> {
-        self.change(pod).filter(|due| *due != PodChange::Name)
-    }
 }
 
 /// Returns the members whose pod needs a restart to match the spec.
 pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Vec<MemberId> {
     let wanted = DesiredPod::of(cluster, observed, now);
-    let is_outdated = |pod: &&Pod| pod.start == StartMode::Serve && wanted.restart(pod).is_some();
+    let restarts = |pod: &Pod| wanted.change(pod).is_some_and(|it| it != PodChange::Name);
+    let is_outdated = |pod: &&Pod| pod.start == StartMode::Serve && restarts(pod);
     let pods = observed.pods.values().filter(is_outdated);
     Vec::from_iter(BTreeSet::from_iter(pods.map(|pod| pod.member)))
 }

@@ -5,17 +5,18 @@ use crds::job::{Job, JoinStep};
 
 use super::draft::Draft;
 use super::pod_diff::outdated;
-use super::replace::migration;
+use super::replace::{Cause, cause};
 use super::waiting::Waiting;
 
 pub fn explain(draft: &mut Draft<'_>) {
     let Some(job) = draft.job().filter(|_| !draft.plan.waiting.is_empty()) else {
         return;
     };
+    let is_migrating = matches!(cause(draft), Some(Cause::Placement | Cause::Growth));
     let (behind, replaced) = match job {
         Job::ScaleOut(_) => ("scale-out", None),
         Job::ScaleIn(_) => ("scale-in", None),
-        Job::Replace(old, _) if draft.is_migrating() => ("migration", Some(*old)),
+        Job::Replace(old, _) if is_migrating => ("migration", Some(*old)),
         Job::Replace(old, _) => ("replacement", Some(*old)),
         Job::Rollout(_) => ("rolling update", None),
         Job::RestoreInPlace(_) => ("restore", None),
@@ -41,13 +42,13 @@ pub fn explain(draft: &mut Draft<'_>) {
     if voters.len() != draft.replicas() && *job != Job::ScaleOut(JoinStep::Reserve) {
         changes.push(format!("scaling to {}", draft.replicas()));
     }
-    let mut to_migrate = migration::pending(draft);
+    let mut to_migrate = draft.voters_with(|it| it.is_misplaced());
     to_migrate.retain(|it| voters.contains(it));
-    if !to_migrate.is_empty() && !draft.is_migrating() {
+    if !to_migrate.is_empty() && !is_migrating {
         changes.push(format!("migrating {}", draft.names.list(&to_migrate)));
     }
     let mut to_update = outdated(draft.cluster, draft.observed, draft.now);
-    to_update.retain(|it| voters.contains(it) && !draft.needs_another_node(*it));
+    to_update.retain(|it| voters.contains(it) && !draft.remedies(*it).needs_node);
     if !to_update.is_empty() && !matches!(job, Job::Rollout(_)) {
         changes.push(format!("updating {}", draft.names.list(&to_update)));
     }

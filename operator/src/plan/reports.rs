@@ -1,12 +1,14 @@
-//! What the plan reports about backups, access rules, quotas and CA rotation, as input for conditions.
+//! What the plan reports about backups, access rules, quotas, autoscaling and CA rotation, as input for conditions.
 
 use crds::conditions::State;
+use crds::quantity::of_bytes;
 use crds::status::RotationStep;
 use crds::{MemberId, Reason};
 use jiff::Timestamp;
 use taskstore_proto::level::Level;
 
 use crate::described_enum::described_enum;
+use crate::world::sizes::{Resource, describe};
 use crate::world::{Names, SecretState, rfc3339};
 
 pub type Condition = (State, Reason, String);
@@ -143,5 +145,26 @@ described_enum! {
         Rejected(message: String) => Some(no(Reason::QuotasRejected, format!(
             "spec.quotas: {message}; the previous quotas stay in effect until this is fixed",
         )));
+    }
+}
+
+described_enum! {
+    /// Input for the ScalingLimited condition, the worst first. Sizes are in bytes.
+    #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    Scaling, condition -> Condition {
+        Failed(resource: Resource, size: u64, problem: String) => yes(Reason::GrowthFailed, format!(
+            "{resource} cannot grow to {}, and all members keep serving: {problem}", of_bytes(*size).0,
+        ));
+
+        AtMaximum(resource: Resource) => yes(Reason::AtMaximum, format!(
+            "the store is filling up, and no size up to {} adds {resource} capacity; raise it, add workers, or split \
+             the store", resource.max_field(),
+        ));
+
+        Growing(resource: Resource, size: u64) =>
+            no(Reason::Growing, format!("{resource} is growing to {}", of_bytes(*size).0));
+
+        WithinRange(sizes: [(Resource, u64); 2]) =>
+            no(Reason::WithinRange, format!("each member has {}", describe(sizes)));
     }
 }

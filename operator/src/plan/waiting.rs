@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
+use crate::world::sizes::{Resource, describe};
 use crate::world::{Names, RestoreProgress, SecretState, predecessors, recorded, rfc3339};
 
 const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
@@ -443,18 +444,17 @@ described_enum! {
             "waiting for the memory of {} to be resized in place", names.list(members),
         ));
 
-        /// `sizes` is like `2Gi of memory`.
-        Growth { members: Vec<MemberId>, sizes: String } => wait(Reason::Replacing, format!(
-            "replacing {} with members that have {sizes}, one at a time; each serves until its replacement has caught \
-             up", names.list(members),
+        Growth { members: Vec<MemberId>, sizes: Vec<(Resource, u64)> } => wait(Reason::Replacing, format!(
+            "replacing {} with members that have {}, one at a time; each serves until its replacement has caught up",
+            names.list(members), describe(sizes),
         ));
 
         VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
             "waiting for the PVCs of {} to expand", names.list(members),
         ));
 
-        ExpansionRejected { members: Vec<MemberId>, message: String, remedy: Remedy } => {
-            let otherwise = remedy.message();
+        ExpansionRejected { members: Vec<MemberId>, message: String, advice: Advice } => {
+            let otherwise = advice.message();
             degraded_stall(Reason::VolumeGrowthRefused, format!(
                 "cannot expand the PVCs of {}: {message}; enable allowVolumeExpansion on the storage class, or \
                  {otherwise}", names.list(members),
@@ -477,7 +477,7 @@ described_enum! {
 described_enum! {
     /// How to get larger volumes when the storage class cannot expand them.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    Remedy, message -> &'static str {
+    Advice, message -> &'static str {
         /// Each member can be rebuilt from the others.
         Successors =>
             "migrate to another class with spec.storage.className, or delete the PVC and pod of one member at a time \

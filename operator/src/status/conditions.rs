@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::view::{View, hibernated, not_initialized};
 use super::{backups, capacity, degraded, gaps, notices, outage, stalled, standby};
 use crate::error::Error;
-use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes};
+use crate::plan::reports::{AccessState, Condition, QuotaState, Scaling, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
 use crate::world::sizes::Resource;
@@ -63,8 +63,10 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         Some(_) => optional.push((ConditionType::CapacityAvailable, capacity::available(view))),
         None => remove(&mut status.conditions, ConditionType::CapacityAvailable),
     }
-    match cluster.spec.autoscaling.is_some() || Resource::Memory.is_automatic(cluster) {
-        true => optional.push((ConditionType::ScalingLimited, plan.scaling.clone())),
+    let scaling = plan.scaling.iter().map(Scaling::condition);
+    let scaling = scaling.reduce(|worst, it| (worst.0, worst.1, format!("{}; {}", worst.2, it.2)));
+    match cluster.spec.autoscaling.is_some() || Resource::Memory.size(cluster).is_automatic() {
+        true => optional.push((ConditionType::ScalingLimited, scaling)),
         false => remove(&mut status.conditions, ConditionType::ScalingLimited),
     }
     let (_, reason, message) = hibernated();

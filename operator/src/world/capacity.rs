@@ -79,7 +79,7 @@ pub struct Snapshot {
 
 /// Returns the memory limit in effect, in bytes, if it is below the pod's.
 pub fn lowered_limit(cluster: &TaskStoreCluster, pod: &Pod) -> Option<u64> {
-    let limit = Resource::Memory.current(cluster);
+    let limit = Resource::Memory.size(cluster).current;
     // Kubernetes treats 0 as no limit.
     let running = pod.memory_limit.filter(|bytes| *bytes > 0);
     (limit > 0 && running.is_none_or(|running| limit < running)).then_some(limit)

@@ -105,6 +105,10 @@ impl Pod {
         self.app.as_ref()?.problem.as_ref()
     }
 
+    pub fn hashed_limit(&self) -> Option<u64> {
+        self.hashed_memory.as_ref().map(Memory::limit_bytes)
+    }
+
     pub fn runs(&self) -> bool {
         self.phase == PodPhase::Running && self.problem.is_none()
     }
@@ -140,6 +144,11 @@ impl PodProblem {
         match self {
             Self::Unschedulable(message) | Self::Container(message) => message,
         }
+    }
+
+    /// Only the scheduler's message says so.
+    pub fn lacks_memory(&self) -> bool {
+        matches!(self, Self::Unschedulable(message) if message.contains("Insufficient memory"))
     }
 
     /// Whether the pod is unschedulable because its volume is bound to an unavailable node. Only the scheduler's

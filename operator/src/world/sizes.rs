@@ -6,6 +6,7 @@ use std::fmt;
 use crds::autoscaling::{AutoscalingStatus, ScaledSize};
 use crds::job::Job;
 use crds::{MemberId, TaskStoreCluster, quantity};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::cluster::recorded;
@@ -13,114 +14,99 @@ use super::volume::Volume;
 
 const MEMORY: &str = "memory";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {
     Memory,
     Storage,
 }
 
-/// All sizes are in bytes. That of memory is its limit, and 0 without one.
-impl Resource {
-    pub const ALL: [Self; 2] = [Self::Memory, Self::Storage];
-
-    pub fn min(self, cluster: &TaskStoreCluster) -> u64 {
-        let size = match self {
-            Self::Memory => cluster.spec.resources.limits.get(MEMORY),
-            Self::Storage => Some(&cluster.spec.storage.size),
-        };
-        size.and_then(quantity::units).unwrap_or(0)
-    }
-
+/// The sizes of one resource, in bytes. That of memory is its limit, and 0 without one.
+#[derive(Clone, Copy, Debug)]
+pub struct Size {
+    pub min: u64,
     /// `None` if the resource does not scale.
-    pub fn max(self, cluster: &TaskStoreCluster) -> Option<u64> {
-        let spec = cluster.spec.autoscaling.as_ref()?;
-        quantity::units(match self {
-            Self::Memory => spec.max_memory.as_ref()?,
-            Self::Storage => spec.max_storage.as_ref()?,
-        })
-    }
-
-    pub fn max_field(self) -> &'static str {
-        match self {
-            Self::Memory => "spec.autoscaling.maxMemory",
-            Self::Storage => "spec.autoscaling.maxStorage",
-        }
-    }
-
-    pub fn of(self, status: Option<&AutoscalingStatus>) -> Option<&ScaledSize> {
-        match self {
-            Self::Memory => status?.memory.as_ref(),
-            Self::Storage => status?.storage.as_ref(),
-        }
-    }
-
-    pub fn recorded(self, cluster: &TaskStoreCluster) -> Option<&ScaledSize> {
-        self.of(recorded(cluster).autoscaling.as_ref())
-    }
-
+    pub max: Option<u64>,
     /// The size in effect.
-    pub fn current(self, cluster: &TaskStoreCluster) -> u64 {
-        let grown = self.recorded(cluster).and_then(|it| it.current.as_ref());
-        match self.min(cluster) {
-            0 => 0,
-            min => min.max(grown.and_then(quantity::units).unwrap_or(0)),
-        }
-    }
+    pub current: u64,
+    pub target: Option<u64>,
+    /// When `current` or `target` last changed.
+    pub since: Option<Timestamp>,
+    /// Set after a larger member could not be had.
+    pub retry_at: Option<Timestamp>,
+}
 
-    pub fn target(self, cluster: &TaskStoreCluster) -> Option<u64> {
-        quantity::units(self.recorded(cluster)?.target.as_ref()?)
-    }
-
+impl Size {
     /// The size that every member should get.
-    pub fn wanted(self, cluster: &TaskStoreCluster) -> u64 {
-        self.current(cluster).max(self.target(cluster).unwrap_or(0))
+    pub fn wanted(self) -> u64 {
+        self.current.max(self.target.unwrap_or(0))
     }
 
     /// Whether autoscaling has chosen the wanted size, and not the user.
-    pub fn is_automatic(self, cluster: &TaskStoreCluster) -> bool {
-        self.target(cluster).is_some() || self.current(cluster) > self.min(cluster)
+    pub fn is_automatic(self) -> bool {
+        self.target.is_some() || self.current > self.min
     }
 
-    pub fn has_failed(self, cluster: &TaskStoreCluster) -> bool {
-        self.recorded(cluster)
-            .is_some_and(|it| it.failure.is_some())
+    pub fn has_failed(self) -> bool {
+        self.retry_at.is_some()
     }
+}
 
-    /// The size of a member's next pod or volume. Only a member that has had the target gets it, or one that replaces
-    /// another in order to grow: any other must be able to start although the larger size cannot be had.
-    fn of_member(
-        self,
-        cluster: &TaskStoreCluster,
-        member: MemberId,
-        volume: Option<&Volume>,
-    ) -> u64 {
-        let has_had = self == Self::Memory
-            && volume.is_some_and(|it| it.memory_limit == self.target(cluster));
-        match has_had || (is_larger_successor(cluster, member) && !self.has_failed(cluster)) {
-            true => self.wanted(cluster),
-            false => self.current(cluster),
+impl Resource {
+    pub const ALL: [Self; 2] = [Self::Memory, Self::Storage];
+
+    pub fn pick<T>(self, memory: T, storage: T) -> T {
+        match self {
+            Self::Memory => memory,
+            Self::Storage => storage,
         }
+    }
+
+    pub fn size(self, cluster: &TaskStoreCluster) -> Size {
+        let (spec, status) = (&cluster.spec, recorded(cluster).autoscaling.as_ref());
+        let (range, scaled) = (spec.autoscaling.as_ref(), self.of(status));
+        let bytes = |it: &Option<Quantity>| quantity::units(it.as_ref()?);
+        let min = self.pick(spec.resources.limits.get(MEMORY), Some(&spec.storage.size));
+        let min = min.and_then(quantity::units).unwrap_or(0);
+        let grown = scaled.and_then(|it| bytes(&it.current)).filter(|_| min > 0);
+        Size {
+            min,
+            max: range.and_then(|it| bytes(self.pick(&it.max_memory, &it.max_storage))),
+            current: min.max(grown.unwrap_or(0)),
+            target: scaled.and_then(|it| bytes(&it.target)),
+            since: scaled.and_then(|it| Some(it.since.as_ref()?.0)),
+            retry_at: scaled.and_then(|it| Some(it.failure.as_ref()?.retry_at.0)),
+        }
+    }
+
+    pub fn max_field(self) -> &'static str {
+        self.pick("spec.autoscaling.maxMemory", "spec.autoscaling.maxStorage")
+    }
+
+    pub fn of(self, status: Option<&AutoscalingStatus>) -> Option<&ScaledSize> {
+        self.pick(&status?.memory, &status?.storage).as_ref()
     }
 }
 
 impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Memory => "memory",
-            Self::Storage => "storage",
-        })
+        f.write_str(self.pick("memory", "storage"))
     }
 }
 
-/// Whether this member is joining in order to replace a smaller one.
-pub fn is_larger_successor(cluster: &TaskStoreCluster, member: MemberId) -> bool {
-    let operation = recorded(cluster)
-        .operation
-        .as_ref()
-        .filter(|it| it.is_growth);
-    operation.is_some_and(
-        |it| matches!(&it.job, Job::Replace(_, step) if step.members().contains(&member)),
-    )
+/// For example `2Gi of memory and 20Gi of storage`.
+pub fn describe(sizes: &[(Resource, u64)]) -> String {
+    let sizes = sizes.iter().filter(|(_, bytes)| *bytes > 0);
+    let sizes = sizes.map(|(it, bytes)| format!("{} of {it}", quantity::of_bytes(*bytes).0));
+    Vec::from_iter(sizes).join(" and ")
+}
+
+/// Returns the member that is joining in order to replace a smaller one.
+pub fn larger_successor(cluster: &TaskStoreCluster) -> Option<MemberId> {
+    let operation = recorded(cluster).operation.as_ref()?;
+    match &operation.job {
+        Job::Replace(_, step) if operation.is_growth => step.members().first().copied(),
+        _ => None,
+    }
 }
 
 /// The memory of a container with a limit, spelled as the pod's hash has it.
@@ -192,23 +178,31 @@ impl Memory {
 fn sized(cluster: &TaskStoreCluster, bytes: impl Fn(Resource) -> u64) -> Cow<'_, TaskStoreCluster> {
     let memory = Memory::grown(cluster, bytes(Resource::Memory));
     let mut sized = memory.map_or(Cow::Borrowed(cluster), |it| it.applied_to(cluster));
-    if bytes(Resource::Storage) > Resource::Storage.min(cluster) {
+    if bytes(Resource::Storage) > Resource::Storage.size(cluster).min {
         sized.to_mut().spec.storage.size = quantity::of_bytes(bytes(Resource::Storage));
     }
     sized
 }
 
 pub fn in_effect(cluster: &TaskStoreCluster) -> Cow<'_, TaskStoreCluster> {
-    sized(cluster, |resource| resource.current(cluster))
+    sized(cluster, |resource| resource.size(cluster).current)
 }
 
+/// For a member's next pod or volume. Only a member that has had the target gets it, or one that replaces another in
+/// order to grow: any other must be able to start although the larger size cannot be had.
 pub fn for_member<'a>(
     cluster: &'a TaskStoreCluster,
     member: MemberId,
     volume: Option<&Volume>,
 ) -> Cow<'a, TaskStoreCluster> {
     sized(cluster, |resource| {
-        resource.of_member(cluster, member, volume)
+        let size = resource.size(cluster);
+        let has_had =
+            resource == Resource::Memory && volume.is_some_and(|it| it.memory_limit == size.target);
+        match has_had || (larger_successor(cluster) == Some(member) && !size.has_failed()) {
+            true => size.wanted(),
+            false => size.current,
+        }
     })
 }
 
@@ -217,7 +211,7 @@ pub fn for_restore_test(cluster: &TaskStoreCluster) -> Cow<'_, TaskStoreCluster>
     let status = recorded(cluster).autoscaling.as_ref();
     let before = status.and_then(|it| quantity::units(&it.scaled_down.as_ref()?.from));
     sized(cluster, |resource| match resource {
-        Resource::Memory => resource.current(cluster).max(before.unwrap_or(0)),
-        Resource::Storage => resource.current(cluster),
+        Resource::Memory => resource.size(cluster).current.max(before.unwrap_or(0)),
+        Resource::Storage => resource.size(cluster).current,
     })
 }

@@ -549,8 +549,12 @@ fn a_standby_keeps_up_with_its_primary_up_to_its_own_maximum() {
 #[test]
 fn restore_tests_keep_the_memory_until_two_backups_follow_a_scale_down() {
     twice(scaling::<3>, |test| {
-        let limit_mib =
-            |test: &Test| Resource::Memory.min(&sizes::for_restore_test(test.cluster())) >> 20;
+        let limit_mib = |test: &Test| {
+            Resource::Memory
+                .size(&sizes::for_restore_test(test.cluster()))
+                .min
+                >> 20
+        };
         test.world.back_up(|policy| policy.suspend = true);
         test.fill(100, 0);
         assert_eq!(limit_mib(test), 1_024);

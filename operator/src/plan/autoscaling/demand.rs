@@ -17,7 +17,7 @@ pub enum Demand {
 /// Returns `None` while no leader reports budgets.
 pub fn of(draft: &Draft<'_>, resource: Resource) -> Option<Demand> {
     let (cluster, capacity) = (draft.cluster, draft.observed.capacity(draft.serving()?.id)?);
-    let Some(max) = resource.max(cluster) else {
+    let Some(max) = draft.size(resource).max else {
         return Some(Demand::Nothing);
     };
     let (usage, size) = match resource {
@@ -37,38 +37,26 @@ pub fn of(draft: &Draft<'_>, resource: Resource) -> Option<Demand> {
         None => return Some(Demand::Nothing),
     };
     Some(next.map_or(Demand::BeyondMaximum, |bytes| {
-        Demand::Size(bytes.max(resource.current(cluster)))
+        Demand::Size(bytes.max(draft.size(resource).current))
     }))
 }
 
 fn smallest_limit(draft: &Draft<'_>) -> Option<u64> {
-    let current = Resource::Memory.current(draft.cluster);
-    if !Resource::Memory.is_automatic(draft.cluster) {
-        // A limit that the user has raised is on its way.
-        return Some(current);
-    }
-    let pods = draft
-        .voters()
-        .into_iter()
-        .filter_map(|it| draft.observed.pod_of(it));
-    let limits = pods.filter_map(|pod| Some(pod.hashed_memory.as_ref()?.limit_bytes()));
-    limits.chain([current]).min()
+    let size = draft.desired.memory;
+    // A limit that the user has raised is on its way.
+    let voters = draft.voters().into_iter().filter(|_| size.is_automatic());
+    let limits = voters.filter_map(|it| draft.observed.pod_of(it)?.hashed_limit());
+    limits.chain([size.current]).min()
 }
 
 fn smallest_volume(draft: &Draft<'_>) -> Option<u64> {
-    let volumes = draft
-        .voters()
-        .into_iter()
-        .filter_map(|it| draft.own_volume(it));
-    volumes.filter_map(|it| it.capacity_bytes).min()
+    let capacity = |voter| draft.own_volume(voter)?.capacity_bytes;
+    draft.voters().into_iter().filter_map(capacity).min()
 }
 
 /// Returns the size of a voter's file system that is filling up. A report from before the last step does not count.
 fn low_disk(draft: &Draft<'_>, volume_bytes: u64) -> Option<u64> {
-    let reports = draft
-        .voters()
-        .into_iter()
-        .filter_map(|it| draft.observed.report_of(it));
-    let low = reports.filter_map(|it| it.low_disk_bytes);
+    let voters = draft.voters().into_iter();
+    let low = voters.filter_map(|it| draft.observed.report_of(it)?.low_disk_bytes);
     low.filter(|bytes| *bytes >= volume_bytes / 4 * 3).min()
 }

@@ -16,106 +16,66 @@ mod scale_down;
 mod sizing;
 
 use crds::job::{Job, RestoreStep};
-use crds::{Reason, quantity};
 
 use self::demand::Demand;
 use crate::actions::VolumeAction;
 use crate::plan::draft::Draft;
-use crate::plan::reports::{Condition, no, yes};
-use crate::world::sizes::{Memory, Resource};
-use crate::world::{Volume, VolumeState};
+use crate::plan::reports::Scaling;
+use crate::world::sizes::Resource;
+use crate::world::{Pod, VolumeState};
 
 /// Runs while the store may be serving.
 pub fn plan(draft: &mut Draft<'_>) {
     follow_source(draft);
     scale_down::plan(draft);
-    let conditions = Resource::ALL.map(|resource| grow(draft, resource));
-    // The worst comes first. Without a leader that reports budgets, nothing new is known.
-    let rank = |it: &Condition| {
-        [Reason::GrowthFailed, Reason::AtMaximum, Reason::Growing]
-            .iter()
-            .position(|worse| *worse == it.1)
-    };
-    let mut conditions = Vec::from_iter(conditions.into_iter().flatten());
-    conditions.sort_by_key(rank);
-    let messages = Vec::from_iter(conditions.iter().map(|it| it.2.as_str())).join("; ");
-    draft.plan.scaling = match conditions.first() {
-        Some((state, reason, _)) => Some((*state, *reason, messages)),
-        None => draft
-            .serving()
-            .map(|_| no(Reason::WithinRange, describe(draft))),
-    };
-}
-
-fn describe(draft: &Draft<'_>) -> String {
-    let sizes = Resource::ALL.map(|it| (it, it.current(draft.cluster)));
-    let sizes = sizes.iter().filter(|(_, bytes)| *bytes > 0);
-    let sizes =
-        sizes.map(|(resource, bytes)| format!("{} of {resource}", quantity::of_bytes(*bytes).0));
-    format!("each member has {}", Vec::from_iter(sizes).join(" and "))
+    let mut states = Vec::from_iter(Resource::ALL.into_iter().filter_map(|it| grow(draft, it)));
+    // Without a leader, nothing new is known.
+    if states.is_empty() && draft.serving().is_some() {
+        let sizes = Resource::ALL.map(|it| (it, draft.size(it).current));
+        states.push(Scaling::WithinRange(sizes));
+    }
+    states.sort();
+    draft.plan.scaling = states;
 }
 
 /// Advances one resource, and returns what there is to report about it.
-fn grow(draft: &mut Draft<'_>, resource: Resource) -> Option<Condition> {
-    let cluster = draft.cluster;
-    if resource.of(draft.plan.progress.autoscaling.as_ref()) != resource.recorded(cluster) {
+fn grow(draft: &mut Draft<'_>, resource: Resource) -> Option<Scaling> {
+    let (size, recorded) = (draft.size(resource), draft.recorded.autoscaling.as_ref());
+    if resource.of(draft.plan.progress.autoscaling.as_ref()) != resource.of(recorded) {
         // The next plan starts from the new sizes.
         return None;
     }
-    let (current, target) = (resource.current(cluster), resource.target(cluster));
     // The user may have changed the range.
-    let is_obsolete = target.is_some_and(|target| {
-        resource.max(cluster).is_none_or(|max| target > max)
-            || (resource == Resource::Memory && target <= current)
+    let is_obsolete = size.target.is_some_and(|target| {
+        Some(target) > size.max || (resource == Resource::Memory && target <= size.current)
     });
-    if is_obsolete || current <= resource.min(cluster) && target.is_none() {
-        draft.set_size(resource, current, None);
+    if is_obsolete || !size.is_automatic() {
+        draft.set_size(resource, size.current, None);
     }
-    let target = target.filter(|_| !is_obsolete);
     draft.serving()?;
-    if let Some(target) = target.filter(|_| growth::smaller(draft, resource).is_empty()) {
+    let is_reached = draft.voters_with(|it| it.lacks(resource)).is_empty();
+    if let Some(target) = size.target.filter(|_| is_reached && !is_obsolete) {
         draft.set_size(resource, target, None);
         return None;
     }
-    growth::expire_failure(draft, resource);
-    let demand = demand::of(draft, resource)?;
-    let wanted = quantity::of_bytes(resource.wanted(cluster)).0;
-    match (
-        demand,
-        resource.is_automatic(cluster) && !growth::smaller(draft, resource).is_empty(),
-    ) {
-        (Demand::Nothing, true)
-            if resource.has_failed(cluster) || growth::is_blocked(draft, resource) =>
-        {
-            None
-        }
-        (_, true) => Some(match growth::problem(draft, resource) {
-            Some(problem) => yes(
-                Reason::GrowthFailed,
-                format!(
-                    "{resource} cannot grow to {wanted}, and all members keep serving: {problem}"
-                ),
-            ),
-            None => no(
-                Reason::Growing,
-                format!("{resource} is growing to {wanted}"),
-            ),
+    // During an attempt, the failures decide its successor's size, so they stay.
+    let is_attempting = draft.operation().is_some_and(|it| it.is_growth);
+    if size.retry_at.is_some_and(|at| draft.is_due_at(at)) && !is_attempting {
+        draft.record_size(resource, |it| it.failure = None);
+    }
+    let is_stuck = size.has_failed() || !draft.voters_with(|it| it.is_blocked(resource)).is_empty();
+    match demand::of(draft, resource)? {
+        Demand::Nothing if is_stuck => None,
+        _ if size.is_automatic() && !is_reached => Some(match growth::problem(draft, resource) {
+            Some(problem) => Scaling::Failed(resource, size.wanted(), problem),
+            None => Scaling::Growing(resource, size.wanted()),
         }),
-        (Demand::Nothing, false) => None,
-        (Demand::Size(bytes), false) => {
-            draft.set_size(resource, current, Some(bytes));
-            Some(no(
-                Reason::Growing,
-                format!("{resource} is growing to {}", quantity::of_bytes(bytes).0),
-            ))
+        Demand::Nothing => None,
+        Demand::Size(bytes) => {
+            draft.set_size(resource, size.current, Some(bytes));
+            Some(Scaling::Growing(resource, bytes))
         }
-        (Demand::BeyondMaximum, false) => Some(yes(
-            Reason::AtMaximum,
-            format!(
-                "the store is filling up, and no size up to {} adds {resource} capacity; raise it, add workers, or split the store",
-                resource.max_field(),
-            ),
-        )),
+        Demand::BeyondMaximum => Some(Scaling::AtMaximum(resource)),
     }
 }
 
@@ -130,8 +90,8 @@ pub fn follow_source(draft: &mut Draft<'_>) {
         .filter(|it| !it.initialized)
         .find_map(|it| it.source_usage);
     for resource in Resource::ALL {
-        let (cluster, current) = (draft.cluster, resource.current(draft.cluster));
-        let Some(max) = resource.max(cluster) else {
+        let (cluster, current) = (draft.cluster, draft.size(resource).current);
+        let Some(max) = draft.size(resource).max else {
             continue;
         };
         let fitting = usage.map_or(0, |usage| sizing::to_fit(cluster, resource, usage));
@@ -157,37 +117,25 @@ pub fn rebuild(draft: &mut Draft<'_>) {
         );
     }
     let reached = volumes.iter().filter_map(|it| it.reached_bytes()).min();
-    if let Some((reached, max)) = reached.zip(Resource::Storage.max(draft.cluster)) {
+    if let Some((reached, max)) = reached.zip(draft.desired.storage.max) {
         draft.set_size(Resource::Storage, reached.min(max), None);
     }
 }
 
 /// Keeps each member's memory limit on its PVC.
 pub fn annotate_volumes(draft: &mut Draft<'_>) {
-    let (cluster, memory) = (draft.cluster, Resource::Memory);
+    let (size, observed) = (draft.desired.memory, draft.observed);
     for member in draft.roster().into_keys() {
-        let has_target = |volume: &Volume| {
-            let hashed = draft
-                .observed
-                .pod_of(member)
-                .and_then(|pod| pod.hashed_memory.as_ref());
-            let target = memory.target(cluster);
-            target.is_some()
-                && [volume.memory_limit, hashed.map(Memory::limit_bytes)].contains(&target)
+        let volume = draft.own_volume(member).filter(|it| it.is_in_use());
+        let Some(volume) = volume.filter(|it| it.state == VolumeState::Formatted) else {
+            continue;
         };
-        if let Some(volume) = draft
-            .own_volume(member)
-            .filter(|it| it.is_in_use() && it.state == VolumeState::Formatted)
-        {
-            let bytes = if has_target(volume) {
-                memory.wanted(cluster)
-            } else {
-                memory.current(cluster)
-            };
-            let bytes = Some(bytes).filter(|bytes| *bytes > memory.min(cluster));
-            if volume.memory_limit != bytes {
-                draft.act(VolumeAction::SetMemoryLimit(volume.seen(), bytes));
-            }
+        let hashed = observed.pod_of(member).and_then(Pod::hashed_limit);
+        let has_target = [volume.memory_limit, hashed].contains(&size.target);
+        let bytes = size.target.filter(|_| has_target).max(Some(size.current));
+        let bytes = bytes.filter(|bytes| *bytes > size.min);
+        if volume.memory_limit != bytes {
+            draft.act(VolumeAction::SetMemoryLimit(volume.seen(), bytes));
         }
     }
 }

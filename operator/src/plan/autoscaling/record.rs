@@ -18,10 +18,7 @@ impl Draft<'_> {
 
     pub(super) fn record_size(&mut self, resource: Resource, change: impl FnOnce(&mut ScaledSize)) {
         self.record_autoscaling(|status| {
-            let size = match resource {
-                Resource::Memory => &mut status.memory,
-                Resource::Storage => &mut status.storage,
-            };
+            let size = resource.pick(&mut status.memory, &mut status.storage);
             change(size.get_or_insert_default());
             size.take_if(|it| *it == ScaledSize::default());
         });
@@ -29,7 +26,7 @@ impl Draft<'_> {
 
     /// Sizes are in bytes. Changing one ends the step before, and forgets its failure.
     pub(super) fn set_size(&mut self, resource: Resource, current: u64, target: Option<u64>) {
-        let (min, now) = (resource.min(self.cluster), round_up(self.now));
+        let (min, now) = (self.size(resource).min, round_up(self.now));
         // Without a limit in the spec, memory does not scale.
         let current = (min > 0 && current > min).then(|| quantity::of_bytes(current));
         let target = target.filter(|_| min > 0).map(quantity::of_bytes);

@@ -21,9 +21,9 @@ pub fn plan(draft: &mut Draft<'_>) {
     else {
         return;
     };
-    let cluster = draft.cluster;
-    let (min, current) = (Memory.min(cluster), Memory.current(cluster));
-    let max = Memory.max(cluster).unwrap_or(min);
+    let (cluster, size) = (draft.cluster, draft.desired.memory);
+    let (min, current) = (size.min, size.current);
+    let max = size.max.unwrap_or(min);
     let usage = DataUsage {
         memory_bytes: capacity.memory.used_bytes,
         history_bytes: capacity
@@ -39,11 +39,9 @@ pub fn plan(draft: &mut Draft<'_>) {
         return draft.set_size(Memory, before, None);
     }
     // A pending scale-up is cancelled first.
-    let smaller = Memory
-        .target(cluster)
-        .map_or(min.max(current / 2), |_| current);
-    let is_underused = Memory.max(cluster).is_some()
-        && smaller < Memory.wanted(cluster)
+    let smaller = size.target.map_or(min.max(current / 2), |_| current);
+    let is_underused = size.max.is_some()
+        && smaller < size.wanted()
         && draft.replicas() > 1
         && capacity.data_bytes <= budget(cluster, Memory, smaller) / 3;
     let known = draft
@@ -70,21 +68,19 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// Returns the limit to go back to if the data has outgrown a scale-down that no member has made yet. The rolling update
 /// would otherwise wait for the user.
 fn outgrown_from(draft: &Draft<'_>, capacity: &Capacity) -> Option<u64> {
-    let (cluster, current) = (draft.cluster, Memory.current(draft.cluster));
+    let (cluster, size) = (draft.cluster, draft.desired.memory);
     let pods = draft
         .voters()
         .into_iter()
         .filter_map(|it| draft.observed.pod_of(it));
-    let before = pods
-        .map(|pod| Some(pod.hashed_memory.as_ref()?.limit_bytes()))
-        .min()??;
+    let before = pods.map(|pod| pod.hashed_limit()).min()??;
     let is_outgrown =
-        capacity.data_bytes > budget(cluster, Memory, current) && Memory.target(cluster).is_none();
-    (is_outgrown && before > current && before <= Memory.max(cluster)?).then_some(before)
+        capacity.data_bytes > budget(cluster, Memory, size.current) && size.target.is_none();
+    (is_outgrown && before > size.current && before <= size.max?).then_some(before)
 }
 
 fn lower(draft: &mut Draft<'_>, to_bytes: u64) {
-    let (from_bytes, at) = (Memory.current(draft.cluster), Time(round_up(draft.now)));
+    let (from_bytes, at) = (draft.desired.memory.current, Time(round_up(draft.now)));
     let has_backups = draft.cluster.spec.backup.is_some();
     draft.set_size(Memory, to_bytes, None);
     draft.record_autoscaling(|it| {

@@ -29,7 +29,7 @@ pub fn doublings(from: u64, max: u64) -> impl Iterator<Item = u64> {
 
 /// Returns the maximum of the spec, or the smallest size with the largest budget if that is less.
 pub fn useful_max(cluster: &TaskStoreCluster, resource: Resource) -> u64 {
-    let max = resource.max(cluster).unwrap_or(0);
+    let max = resource.size(cluster).max.unwrap_or(0);
     let mut sizes = (1..=max / GIB).map(|gib| gib * GIB);
     let largest = sizes.find(|bytes| budget(cluster, resource, *bytes) >= STORAGE_BUDGET_BYTES_MAX);
     largest.unwrap_or(max)
@@ -38,16 +38,13 @@ pub fn useful_max(cluster: &TaskStoreCluster, resource: Resource) -> u64 {
 /// Whether members of this size hold the data, and would not have to grow for it.
 pub fn fits(cluster: &TaskStoreCluster, resource: Resource, bytes: u64, usage: DataUsage) -> bool {
     let budget = budget(cluster, resource, bytes);
-    let used = match resource {
-        Resource::Memory => usage.memory_bytes,
-        Resource::Storage => usage.storage_bytes,
-    };
+    let used = resource.pick(usage.memory_bytes, usage.storage_bytes);
     !needs_growth(used, budget) && used.saturating_add(usage.history_bytes) <= budget
 }
 
 /// Returns the first size that fits the data, or else the last.
 pub fn to_fit(cluster: &TaskStoreCluster, resource: Resource, usage: DataUsage) -> u64 {
-    let mut size = resource.min(cluster);
+    let mut size = resource.size(cluster).min;
     for next in doublings(size, useful_max(cluster, resource)) {
         if !fits(cluster, resource, size, usage) {
             size = next;

@@ -10,7 +10,6 @@ use crds::job::{BootstrapStep, Job};
 use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::resources::pvc;
-use crate::world::sizes::Resource;
 use crate::world::{Lifecycle, Phase, Report, Volume, VolumeState};
 
 /// Stop retiring volumes after this many. If every new volume seems to hold other data, the cause is elsewhere.
@@ -64,7 +63,7 @@ pub fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
         .settings
         .as_ref()
         .is_none_or(|asked| *asked == wanted)
-        && volume.requested_bytes <= Resource::Storage.current(draft.cluster)
+        && volume.requested_bytes <= draft.desired.storage.current
 }
 
 fn clean_up(draft: &mut Draft<'_>) {

@@ -8,7 +8,6 @@ use crate::actions::{Impact, PodAction};
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
 use crate::plan::roster::MemberRole;
-use crate::world::sizes::Resource;
 use crate::world::{Leader, Pod, StartMode};
 
 /// Whether the pod can change without affecting the quorum: it is not running, or has never voted.
@@ -25,8 +24,8 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     pod.start == StartMode::Inspect
         || draft.recorded.standby.is_some()
         // A restore starts over with the memory that its data needs.
-        || (pod.start == StartMode::Restore && pod.memory_limit < Some(Resource::Memory.current(draft.cluster))
-            && Resource::Memory.is_automatic(draft.cluster))
+        || (pod.start == StartMode::Restore && pod.memory_limit < Some(draft.desired.memory.current)
+            && draft.desired.memory.is_automatic())
         || never_voted
         || (!pod.runs() && !draft.leader.is_some_and(is_alive))
 }
@@ -39,7 +38,7 @@ pub fn loses_volume(draft: &Draft<'_>, member: MemberId, due: PodChange) -> bool
 
 /// Updates an idle pod, or the image annotation of any pod. Returns true if the member is about to restart.
 pub fn pod(draft: &mut Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
-    match draft.desired.change(pod) {
+    match draft.remedies(pod.member).update {
         Some(PodChange::Name) => draft.act(set_image(draft, pod, None, Impact::Nothing)),
         Some(due) if is_idle(draft, pod, role) && !loses_volume(draft, pod.member, due) => {
             draft.act(update(draft, pod, due, Impact::Nothing));
@@ -54,7 +53,7 @@ pub fn update(draft: &Draft<'_>, pod: &Pod, due: PodChange, impact: Impact) -> P
     match due {
         PodChange::Name | PodChange::Image => {
             // The change was reverted before the kubelet saw it, so the running container will not be replaced.
-            let is_taken_back = pod.started_image == draft.desired.image;
+            let is_taken_back = pod.started_image == draft.desired.pod.image;
             let replaces = pod.container.clone().filter(|_| !is_taken_back);
             set_image(draft, pod, replaces, impact)
         }
@@ -66,7 +65,7 @@ pub fn update(draft: &Draft<'_>, pod: &Pod, due: PodChange, impact: Impact) -> P
 fn set_image(draft: &Draft<'_>, pod: &Pod, replaces: Option<String>, impact: Impact) -> PodAction {
     PodAction::SetImage {
         pod: pod.seen(),
-        image: draft.desired.image.to_owned(),
+        image: draft.desired.pod.image.to_owned(),
         replaces,
         impact,
     }
@@ -74,7 +73,7 @@ fn set_image(draft: &Draft<'_>, pod: &Pod, replaces: Option<String>, impact: Imp
 
 fn set_app_images(draft: &Draft<'_>, pod: &Pod) -> PodAction {
     let app = pod.app.clone().unwrap_or_default();
-    let mut images = draft.desired.app_images.clone();
+    let mut images = draft.desired.pod.app_images.clone();
     images.retain(|container, image| app.images.get(container) != Some(image));
     let replaces = images.keys().filter_map(|name| app.containers.get(name));
     PodAction::SetAppImages {

@@ -8,7 +8,7 @@ use crate::actions::PodAction;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::DEFERRED_MAX;
 use crate::plan::waiting::Waiting;
-use crate::world::sizes::{Memory, Resource, is_larger_successor};
+use crate::world::sizes::{Memory, larger_successor};
 use crate::world::{Pod, Resize};
 
 /// Somebody may have raised a quota meanwhile.
@@ -16,13 +16,10 @@ const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 pub fn plan(draft: &mut Draft<'_>) {
     for member in draft.roster().into_keys() {
-        let pod = draft
-            .observed
-            .present_pod(member)
-            .filter(|pod| pod.node.is_some());
+        let pod = draft.observed.pod_of(member).filter(|it| it.node.is_some());
         // A successor was created with the target, unless that has failed before.
-        let pod = pod.filter(|_| !is_larger_successor(draft.cluster, member));
-        if let Some((pod, memory)) = pod.and_then(|pod| Some((pod, draft.desired.resize(pod)?))) {
+        let pod = pod.filter(|_| larger_successor(draft.cluster) != Some(member));
+        if let Some((pod, memory)) = pod.zip(draft.remedies(member).resize) {
             resize(draft, pod, memory);
         }
     }
@@ -33,11 +30,10 @@ fn resize(draft: &mut Draft<'_>, pod: &Pod, memory: Memory) {
         quantity::units(memory.request_or_limit()),
         Some(memory.limit_bytes()),
     );
-    let is_blocked = draft.desired.resize_problem(pod).is_some();
+    let is_blocked = draft.desired.pod.resize_problem(pod).is_some();
     if (pod.memory_request.or(pod.memory_limit), pod.memory_limit) != wanted {
         let rejected = draft.observed.responses.rejected_resize.get(&pod.member);
-        let rejected = rejected
-            .filter(|it| it.subject == (pod.uid.clone(), Resource::Memory.wanted(draft.cluster)));
+        let rejected = rejected.filter(|it| it.subject == (pod.uid.clone(), memory.limit_bytes()));
         if rejected.is_none_or(|it| draft.is_due_at(it.at + RETRY_AFTER)) {
             draft.act(PodAction::Resize(pod.seen(), memory));
             // No watch reports a rejection, so requeue immediately to check for one.

@@ -1,12 +1,11 @@
-//! Replaces a lost voter with a new member that has a new ID and its own volume.
+//! Replaces a voter with a new member that has a new ID and its own volume.
 //!
 //! Raft decides who is lost, not the kubelet. The pod on a dead node stays Terminating: it is never force-deleted, and
 //! nothing waits for it. A member that returns before the joint change remains a voter. Replacements start after
 //! `spec.replacement.after`, run one at a time, are limited by `spec.replacement.maxPerHour`, and never break the
 //! quorum.
 
-pub mod migration;
-mod priority;
+mod migration;
 pub mod spread;
 
 use crds::MemberId;
@@ -14,6 +13,7 @@ use crds::job::{Job, JoinStep};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use crate::plan::autoscaling::growth;
 use crate::plan::change::{Change, is_gone};
 use crate::plan::draft::Draft;
 use crate::plan::scale::joining::Joining;
@@ -22,7 +22,29 @@ use crate::world::Leader;
 
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
-/// Returns the voter to replace now, or what its replacement waits for. `None` if there is nothing to report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Loss,
+    /// The spec asks for another storage class or other nodes.
+    Placement,
+    /// Autoscaling cannot grow the member in place.
+    Growth,
+    /// The member shares its node with another voter.
+    Spread,
+}
+
+/// Returns the cause of the running replacement, as `begin` has recorded it.
+pub fn cause(draft: &Draft<'_>) -> Option<Cause> {
+    let (operation, counted) = (draft.operation()?, &draft.plan.progress.replacements);
+    matches!(operation.job, Job::Replace(..)).then(|| match operation {
+        it if it.is_growth => Cause::Growth,
+        it if it.is_migration => Cause::Placement,
+        it if counted.contains(&it.started_at) => Cause::Loss,
+        _ => Cause::Spread,
+    })
+}
+
+/// Returns the lost voter to replace now, or what its replacement waits for. `None` if there is nothing to report.
 fn next_victim(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId, Waiting>> {
     let lost = leader.voters().iter();
     let lost = lost.filter_map(|voter| Some((*voter, draft.lost_since(leader, *voter)?)));
@@ -48,16 +70,35 @@ fn next_victim(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<Memb
     })
 }
 
-/// Starts to replace a lost voter, or else to migrate one.
-pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    let Some(Ok(victim)) = next_victim(draft, leader) else {
-        return migration::begin(draft, leader);
+/// Starts to replace a voter for this cause, if one is due and no operation runs.
+pub fn begin(draft: &mut Draft<'_>, cause: Cause) {
+    let Some(leader) = draft.serving().filter(|_| draft.operation().is_none()) else {
+        return;
     };
+    let victim = match cause {
+        Cause::Loss => next_victim(draft, &leader),
+        Cause::Placement => migration::next(draft, &leader, migration::pending(draft)),
+        Cause::Growth => migration::next(draft, &leader, growth::pending(draft)),
+        Cause::Spread => spread::next(draft, &leader).map(Ok),
+    };
+    let Some(Ok(victim)) = victim else { return };
     draft.begin(Job::Replace(victim, JoinStep::Reserve));
-    let now = draft.now;
-    let begun = &mut draft.plan.progress.replacements;
-    begun.retain(|at| at.0.checked_add(HOUR).is_ok_and(|over| over > now));
-    begun.push(Time(now));
+    let (progress, now) = (&mut draft.plan.progress, draft.now);
+    if let Some(operation) = &mut progress.operation {
+        operation.is_migration = matches!(cause, Cause::Placement | Cause::Growth);
+        operation.is_growth = cause == Cause::Growth;
+    }
+    if cause == Cause::Loss {
+        progress.replacements.retain(|at| at.0 > now - HOUR);
+        progress.replacements.push(Time(now));
+    }
+}
+
+pub fn explain_migration(draft: &mut Draft<'_>) {
+    if cause(draft) == Some(Cause::Growth) {
+        growth::explain(draft);
+    }
+    migration::explain(draft, cause(draft) == Some(Cause::Placement));
 }
 
 /// Reports what a replacement waits for. Runs late, so that shorter waits are listed first.
@@ -96,8 +137,8 @@ pub fn is_over(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &
         return is_gone(draft, old) && draft.observed.credentials.withdrawn.contains(&old);
     }
     let is_undone = is_cancelled(draft, &joining, old) && joining.never_joined();
-    if is_undone {
-        spread::record_end(draft, &leader, old);
+    if is_undone && cause(draft) == Some(Cause::Spread) && !is_preempted(draft, &leader, old) {
+        draft.plan.progress.spread_failed_at = Some(Time(draft.now));
     }
     is_undone
 }
@@ -110,14 +151,27 @@ fn is_cancelled(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> 
     if change.new.iter().any(|new| leader.voters().contains(new)) {
         return false;
     }
-    let is_due = leader.voters().contains(&old)
-        && match draft.is_migrating() {
-            true => migration::should_continue(draft, change, old),
-            false => {
-                draft.loss(leader, old).is_some() || spread::should_continue(draft, change, old)
-            }
-        };
+    let is_lost = draft.loss(leader, old).is_some();
+    let is_misplaced = |it: &MemberId| draft.remedies(*it).is_misplaced();
+    let (must_move, is_futile) = (is_misplaced(&old), change.new.iter().any(is_misplaced));
+    let has_turn = |draft: &mut Draft<'_>| !is_preempted(draft, leader, old);
+    let cause = cause(draft).filter(|_| leader.voters().contains(&old));
+    let is_due = cause.is_some_and(|cause| match cause {
+        Cause::Loss => is_lost,
+        Cause::Placement => must_move && !is_futile && has_turn(draft),
+        Cause::Growth => {
+            growth::should_continue(draft, change, old) && !is_futile && has_turn(draft)
+        }
+        Cause::Spread => is_lost || spread::is_better_placed(draft, change) && has_turn(draft),
+    });
     !is_due || draft.replicas() < leader.voters().len() || joining.has_failed(draft)
+}
+
+/// Whether scaling or another voter's replacement takes priority over that of a healthy voter.
+fn is_preempted(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
+    let mut others = leader.voters().iter().filter(|voter| **voter != victim);
+    draft.replicas() != leader.voters().len()
+        || others.any(|other| draft.is_due_for_replacement(leader, *other))
 }
 
 /// `retirement` handles the old member's PVC and pod. A lost member may have neither, so its certificate is deleted

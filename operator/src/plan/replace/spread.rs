@@ -9,12 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use crds::job::{Job, JoinStep};
 use crds::{MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::priority::is_preempted;
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::outdated;
@@ -22,28 +19,12 @@ use crate::world::Leader;
 
 const COOLDOWN: SignedDuration = SignedDuration::from_hours(24);
 
-pub fn plan(draft: &mut Draft<'_>) {
-    let (Some(leader), Some(_)) = (draft.serving(), &draft.observed.free_node) else {
-        return;
-    };
-    if draft.operation().is_some() || !are_all_healthy(draft, &leader) {
-        return;
-    }
-    let Some(victim) = most_crowded(draft, &leader) else {
-        return;
-    };
-    let not_before = spread_paused_until(&draft.plan.progress).max(stable_at(draft, &leader));
-    if not_before.is_none_or(|at| draft.is_due_at(at)) {
-        draft.begin(Job::Replace(victim, JoinStep::Reserve));
-    }
-}
-
-/// Whether the running replacement rebalances voters. `status.replacements` lists only those of lost voters.
-fn is_move(draft: &Draft<'_>) -> bool {
-    let counted = &draft.plan.progress.replacements;
-    draft
-        .operation()
-        .is_some_and(|it| !it.is_migration && !counted.contains(&it.started_at))
+/// Returns the voter to move now.
+pub fn next(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
+    draft.observed.free_node.as_ref()?;
+    let victim = most_crowded(draft, leader).filter(|_| are_all_healthy(draft, leader));
+    let not_before = spread_paused_until(&draft.plan.progress).max(stable_at(draft, leader));
+    victim.filter(|_| not_before.is_none_or(|at| draft.is_due_at(at)))
 }
 
 /// Returns the end of the cooldown after a failed move.
@@ -86,14 +67,8 @@ fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
     others.max().copied().filter(|_| crowd.len() > 1)
 }
 
-pub fn should_continue(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
-    is_move(draft)
-        && is_better_placed(draft, change)
-        && !is_preempted(draft, &change.leader, victim)
-}
-
 /// Whether the new member joins in time, and on a node without another voter.
-fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
+pub fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
     let (observed, membership) = (draft.observed, &change.leader.raft.membership);
     change.new.iter().all(|new| {
         let node = observed.node_of(*new);
@@ -104,11 +79,4 @@ fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
         let is_alone = others.all(|other| observed.node_of(*other) != node);
         (node.is_none() || is_alone) && (membership.contains(*new) || !draft.is_overdue())
     })
-}
-
-/// Starts the cooldown, unless the move was only preempted.
-pub fn record_end(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) {
-    if is_move(draft) && !is_preempted(draft, leader, victim) {
-        draft.plan.progress.spread_failed_at = Some(Time(draft.now));
-    }
 }

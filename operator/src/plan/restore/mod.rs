@@ -25,7 +25,7 @@ use jiff::SignedDuration;
 use self::first_member::record;
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
-use crate::plan::maintenance::{expansion, healing};
+use crate::plan::maintenance::healing;
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::sizes::Resource;
@@ -93,7 +93,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
             return true;
         }
     }
-    if is_standby || Resource::Storage.is_automatic(draft.cluster) {
+    if is_standby || draft.desired.storage.is_automatic() {
         remove_earlier_pods(draft, first);
         if standby::has_lost_volume(draft, first.new) {
             let next = draft.next_member(first.new.incarnation());
@@ -121,7 +121,7 @@ fn discard_small_volume(draft: &mut Draft<'_>, member: MemberId) {
     let volume = draft
         .own_volume(member)
         .filter(|it| is_blank && it.is_in_use());
-    if let Some(volume) = volume.filter(|it| expansion::problem(draft, it).is_some()) {
+    if let Some(volume) = volume.filter(|_| draft.remedies(member).is_blocked(Resource::Storage)) {
         draft.act(VolumeAction::DeleteUnused(volume.seen()));
     }
 }

@@ -29,7 +29,7 @@ pub fn hold(draft: &Draft<'_>, pod: &Pod) -> Option<Waiting> {
 /// Returns the limit that the pod's pending update lowers it to. An image changes in place, and keeps the limit.
 fn next_limit(draft: &Draft<'_>, pod: &Pod) -> Option<u64> {
     lowered_limit(draft.cluster, pod)
-        .filter(|_| draft.desired.change(pod) == Some(PodChange::Template))
+        .filter(|_| draft.remedies(pod.member).update == Some(PodChange::Template))
 }
 
 /// The data may exceed the budget by an eighth.

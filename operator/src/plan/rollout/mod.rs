@@ -8,8 +8,7 @@
 //! serving member goes down only while all other voters are reachable, caught up and Ready, so a bad image stops at the
 //! first one. `pod_update` updates pods that are not running right away.
 //!
-//! Scaling, replacing a lost voter and migrations take priority. They start as soon as the current member is back or is
-//! itself due for replacement. A running pod on a node that the spec excludes is left to `migration`.
+//! A running pod on a node that the spec excludes is left to `migration`.
 //!
 //! In sidecar mode, app images are also updated one pod at a time, without restarting the member. As in a Deployment,
 //! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A pod whose app
@@ -24,13 +23,13 @@ use crds::job::{Job, RolloutStep};
 use jiff::SignedDuration;
 
 use crate::actions::Impact;
+use crate::plan::budget;
 use crate::plan::change::transfer_leader;
 use crate::plan::draft::{Draft, OPERATION_OVERDUE_AFTER};
 use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update};
 use crate::plan::pod_diff::{PodChange, outdated};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::plan::{budget, membership};
 use crate::world::{Lifecycle, Pod, PodProblem, VolumeState, quorum};
 
 const EARLIER_LEADER_GRACE: SignedDuration = SignedDuration::from_mins(2);
@@ -64,7 +63,7 @@ fn stalled_app(draft: &mut Draft<'_>, member: MemberId) -> Option<Waiting> {
     let pod = draft.observed.pod_of(member)?;
     let problem = pod
         .app_problem()
-        .filter(|_| pod.ready && draft.desired.restart(pod).is_none())?;
+        .filter(|_| pod.ready && draft.remedies(pod.member).restart().is_none())?;
     let is_late = draft.is_due_at(pod.created + OPERATION_OVERDUE_AFTER);
     is_late.then(|| Waiting::AppStalled(member, problem.clone()))
 }
@@ -85,16 +84,11 @@ fn current(draft: &Draft<'_>) -> Option<MemberId> {
 }
 
 fn review(draft: &mut Draft<'_>, member: MemberId) {
-    if draft.needs_another_node(member) || is_due_for_replacement(draft, member) {
+    if is_due_for_replacement(draft, member) {
         return draft.finish();
     }
-    let has_rejoined = has_rejoined(draft, member);
-    if has_rejoined && yields(draft) {
-        return;
-    }
-    let is_settled = has_rejoined && blocking_app_problem(draft, member).is_none();
-    let pod = draft.observed.pod_of(member);
-    let is_due = pod.is_some_and(|pod| draft.desired.restart(pod).is_some());
+    let is_settled = has_rejoined(draft, member) && blocking_app_problem(draft, member).is_none();
+    let is_due = draft.remedies(member).restart().is_some();
     match next_member(draft) {
         Next::Of(next) if next == member => {}
         Next::Of(next) => {
@@ -111,27 +105,21 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
     }
 }
 
-/// Whether the leader has not reached the member for too long, and a new member would help: its pod may be running, or
-/// its volume is on an unavailable node. A pod that cannot start for another reason waits for a fixed spec instead.
+/// Whether the member needs another node, or is lost and a new member would help: its pod may be running, or its volume
+/// is on an unavailable node. A pod that cannot start for another reason waits for a fixed spec instead.
 fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
     let may_run = pod.is_some_and(|pod| pod.runs() || pod.lifecycle == Lifecycle::Deleting);
     let problem = pod.and_then(|pod| pod.problem.as_ref());
     let is_pinned = problem.is_some_and(PodProblem::is_volume_affinity);
     let leader = draft.leader.filter(|_| may_run || is_pinned);
-    leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
+    draft.remedies(member).needs_node
+        || leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
 }
 
-/// Yields to scaling and migrations, because new members get the current spec and removed ones need no update, and to
-/// the replacement of a lost voter, which would block the rollout.
-fn yields(draft: &mut Draft<'_>) -> bool {
-    let rollout = draft.plan.progress.operation.take();
-    membership::plan(draft);
-    let yields = draft.operation().is_some();
-    if !yields {
-        draft.plan.progress.operation = rollout;
-    }
-    yields
+/// Whether a rolling update is between two members.
+pub fn may_yield(draft: &mut Draft<'_>) -> bool {
+    current(draft).is_some_and(|it| !is_due_for_replacement(draft, it) && has_rejoined(draft, it))
 }
 
 /// Whether the member is serving again, or has lost its volume and needs a replacement instead.
@@ -151,7 +139,7 @@ fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<String> {
     let pod = draft.observed.pod_of(member)?;
     let is_waited_for = current(draft) == Some(member)
         && !draft.is_overdue()
-        && draft.desired.restart(pod).is_none();
+        && draft.remedies(pod.member).restart().is_none();
     pod.app_problem().filter(|_| is_waited_for).cloned()
 }
 
@@ -170,9 +158,9 @@ fn next_member(draft: &Draft<'_>) -> Next {
     let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
     let mut due: Vec<&Pod> = pods.collect();
     due.retain(|pod| {
-        draft.desired.restart(pod).is_some()
+        draft.remedies(pod.member).restart().is_some()
             && !is_idle(draft, pod, MemberRole::Voter)
-            && !draft.needs_another_node(pod.member)
+            && !draft.remedies(pod.member).needs_node
             && memory_limit::hold(draft, pod).is_none()
     });
     // The sort is stable, so the oldest of equal members comes first.
@@ -269,9 +257,9 @@ fn leave_earlier_leader(draft: &mut Draft<'_>, member: MemberId) {
     };
     let mut updated = draft.voters();
     updated.retain(|voter| {
-        let pod = draft.observed.pod_of(*voter);
         leader.is_caught_up(*voter)
-            && pod.is_some_and(|pod| pod.ready && draft.desired.restart(pod).is_none())
+            && draft.observed.is_ready(*voter)
+            && draft.remedies(*voter).restart().is_none()
     });
     if !updated.is_empty()
         && !updated.contains(&leader.id)
@@ -285,7 +273,7 @@ fn leave_earlier_leader(draft: &mut Draft<'_>, member: MemberId) {
 
 fn restart(draft: &mut Draft<'_>, member: MemberId) {
     let pod = draft.observed.pod_of(member);
-    let Some((pod, due)) = pod.and_then(|pod| Some((pod, draft.desired.restart(pod)?))) else {
+    let Some((pod, due)) = pod.zip(draft.remedies(member).restart()) else {
         return;
     };
     if loses_volume(draft, member, due) {

@@ -12,7 +12,6 @@ use crate::plan::draft::Draft;
 use crate::plan::init::bootstrap;
 use crate::plan::waiting::Waiting;
 use crate::world::Leader;
-use crate::world::sizes::Resource;
 
 pub struct Joining<'a> {
     pub change: Change<'a>,
@@ -135,7 +134,7 @@ fn awaits_old_volume(draft: &Draft<'_>, member: MemberId) -> bool {
         volume.capacity_bytes.is_none()
             && volume.settings.is_some()
             && (volume.requested_class() != wanted
-                || volume.requested_bytes > Resource::Storage.wanted(draft.cluster))
+                || volume.requested_bytes > draft.desired.storage.wanted())
     })
 }
 

@@ -128,11 +128,11 @@ impl World {
             return Ok(());
         }
         let sized = sizes::for_member(seen, member, self.objects.volume_of(member));
-        if resource.min(&sized) == resource.min(seen) {
+        if resource.size(&sized).min == resource.size(seen).min {
             return Ok(());
         }
         assert!(
-            sizes::is_larger_successor(seen, member),
+            sizes::larger_successor(seen) == Some(member),
             "{member} cannot start"
         );
         self.objects.responses.rejected_successor = Some(world::Rejected {
