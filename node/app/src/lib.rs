@@ -38,8 +38,8 @@ use self::background::{
 use self::disk::Opened;
 use self::ports::Ports;
 use member::config::Config;
-use member::replication::Replication;
-use member::running::{Running, SILENT_FOR};
+use member::replication::{Replication, SILENT_FOR};
+use member::running::Running;
 use member::{Member, Phase, takeover};
 use raft::consensus::Role;
 use raft::transport::peers::Peers;

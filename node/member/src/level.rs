@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use super::Member;
 use super::config::Config;
-use super::running::{AdminError, Running, SILENT_FOR};
+use super::replication::SILENT_FOR;
+use super::running::{AdminError, Running};
 use service::request::Error;
 use state::commands::Command;
 use state::model::{AccessRow, Feature, Level, Quotas, Rejection};

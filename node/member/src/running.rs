@@ -24,8 +24,6 @@ use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 use storage::types::{LogId, MemberId};
 
-/// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
-pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 /// Commit timeout for admin requests.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -50,7 +50,7 @@ use read::PayloadOffsets;
 pub(crate) use read::loader;
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
-pub(crate) use staged::{ReceivedPayloads, Staged};
+pub(crate) use staged::Staged;
 pub use stream::verify_stream;
 pub use write::{Frozen, PayloadSource};
 

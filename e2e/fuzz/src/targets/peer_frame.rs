@@ -114,7 +114,9 @@ fn check(Frame { tag, body }: Frame) -> Option<()> {
         Tag::SnapshotAt | Tag::SnapshotChunk => round_trip::<SnapshotAt>(&body),
         Tag::SnapshotDone => round_trip::<SnapshotDone>(&body),
         Tag::SnapshotFailed => round_trip::<SnapshotFailed>(&body),
+        Tag::DeltaWanted => round_trip::<DeltaWanted>(&body),
         Tag::Ping
+        | Tag::DeltaOffer
         | Tag::Pong
         | Tag::NotTaken
         | Tag::Cancel

@@ -16,13 +16,14 @@ use tokio::time::{Instant, timeout};
 use self::commits::Commits;
 use self::follower::{Follower, Observed};
 use self::throttle::Phase;
-use crate::running::SILENT_FOR;
 use raft::consensus::{Consensus, RaftMetrics, Role};
 use raft::transport::peers::Peers;
 use service::metrics::PeerProgress;
 use storage::log_store::LogStore;
 use storage::types::MemberId;
 
+/// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
+pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub struct Replication {

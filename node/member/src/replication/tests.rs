@@ -1,7 +1,5 @@
 //! Drives the decisions about a follower through time. Its leader commits 1,000 entries and 1 MB per second.
 
-use std::time::Duration;
-
 use taskstore_proto::v1::CatchUpState::{self, Blocked, Progressing, Throttling, TooSlow};
 use tokio::time::Instant;
 

@@ -11,15 +11,16 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{Shared, SharedState};
 use crate::files::{bail_corrupt, corrupt};
 use crate::snapshot::format::Record;
 use crate::snapshot::{
-    DeltaStart, Frozen, Header, Prepared, ReceivedPayloads, SnapshotHandle, Staged, loader,
+    DeltaStart, Frozen, Header, NewFile, PayloadSource, Prepared, SnapshotHandle, Staged, loader,
 };
-use crate::tiers::Tiers;
+use crate::tiers::{Tiers, checked};
 use state::data::Loader;
 use state::model::PayloadFacts;
 
@@ -134,7 +135,7 @@ impl Payloads {
     fn require(&mut self, omitted: PayloadFacts) -> io::Result<()> {
         let seq = omitted.seq;
         if seq > self.base_seq() {
-            if !self.staged.contains(seq) {
+            if self.staged.offset(seq).is_none() {
                 bail_corrupt!("the payload of task {seq} was not received");
             }
         } else if self.shared.data().state.tables().payload(seq) != Some(omitted) {
@@ -149,5 +150,33 @@ impl Payloads {
         let ignores_base = self.staged.ignores_base;
         self.staged.discard();
         self.staged.ignores_base = ignores_base;
+    }
+}
+
+/// The payloads of a received state.
+struct ReceivedPayloads<'a> {
+    /// Those of this member's own checkpoint.
+    older: Tiers,
+    staged: &'a Staged,
+}
+
+impl PayloadSource for ReceivedPayloads<'_> {
+    fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
+        match self.staged.read(wanted)? {
+            None => Tiers::payload(&self.older, wanted),
+            found => checked(wanted, found),
+        }
+    }
+
+    fn base(&self) -> Option<SnapshotHandle> {
+        self.older.base()
+    }
+
+    fn spilled_files(&self) -> Vec<NewFile> {
+        self.staged.files().to_vec()
+    }
+
+    fn spilled_offset(&self, seq: u64) -> io::Result<Option<u64>> {
+        Ok(self.staged.offset(seq))
     }
 }

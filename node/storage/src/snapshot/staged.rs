@@ -10,8 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::read::PayloadOffsets;
-use super::{NewFile, PayloadSource, SnapshotHandle, Snapshots};
-use crate::tiers::{Tiers, checked};
+use super::{NewFile, Snapshots};
 use limits::PAYLOAD_FILE_BYTES;
 use state::model::PayloadFacts;
 
@@ -27,8 +26,12 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    pub fn contains(&self, seq: u64) -> bool {
-        self.offsets.get(seq).is_some()
+    pub fn files(&self) -> &[NewFile] {
+        &self.files
+    }
+
+    pub fn offset(&self, seq: u64) -> Option<u64> {
+        self.offsets.get(seq)
     }
 
     /// `seq` must be above `last_seq`.
@@ -71,7 +74,8 @@ impl Staged {
         }
     }
 
-    fn read(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
+    /// Does not verify the payload.
+    pub fn read(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
         let slot = self
             .files
             .partition_point(|file| file.last_seq < wanted.seq);
@@ -81,33 +85,5 @@ impl Staged {
         let mut payload = vec![0; wanted.bytes];
         file.file.file().read_exact_at(&mut payload, offset)?;
         Ok(Some(payload.into()))
-    }
-}
-
-/// The payloads of a received state.
-pub(crate) struct ReceivedPayloads<'a> {
-    /// Those of this member's own checkpoint.
-    pub older: Tiers,
-    pub staged: &'a Staged,
-}
-
-impl PayloadSource for ReceivedPayloads<'_> {
-    fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
-        match self.staged.read(wanted)? {
-            None => Tiers::payload(&self.older, wanted),
-            found => checked(wanted, found),
-        }
-    }
-
-    fn base(&self) -> Option<SnapshotHandle> {
-        self.older.base()
-    }
-
-    fn spilled_files(&self) -> Vec<NewFile> {
-        self.staged.files.clone()
-    }
-
-    fn spilled_offset(&self, seq: u64) -> io::Result<Option<u64>> {
-        Ok(self.staged.offsets.get(seq))
     }
 }
