@@ -15,28 +15,15 @@ fn modules_of_the_operator_import_one_way() {
 }
 
 #[test]
-fn directories_of_the_state_machine_import_one_way() {
-    assert_no_cycles("node/state/src", 0);
-}
-
-#[test]
-fn modules_of_the_service_import_one_way() {
-    assert_no_cycles("node/service/src", 0);
-}
-
-#[test]
-fn directories_of_the_server_import_one_way() {
-    assert_no_cycles("node/server/src", 0);
-}
-
-#[test]
-fn directories_of_the_storage_import_one_way() {
-    assert_no_cycles("node/storage/src", 0);
-}
-
-#[test]
-fn directories_of_the_backups_import_one_way() {
-    assert_no_cycles("node/backup/src", 0);
+fn modules_of_the_node_import_one_way() {
+    // Benchmarks are tools. The Rust client's public types refer to each other, and cannot change.
+    let crates = fs::read_dir(super::root().join("node"))
+        .unwrap()
+        .map(|it| it.unwrap().path());
+    for dir in crates.filter(|it| it.join("Cargo.toml").exists() && !it.ends_with("bench")) {
+        assert_no_cycles(dir.join("src").to_str().unwrap(), 0);
+    }
+    assert_no_cycles("node/src", 0);
 }
 
 #[test]
@@ -56,7 +43,10 @@ fn assert_no_cycles(source_dir: &str, depth: usize) {
     super::collect(&source, &mut files);
     // Unit tests may import anything. The harness's `tests` are its e2e tests, which are ordinary code.
     files.retain(|file| {
-        let is_in = |dir| file.starts_with(source.join(dir));
+        let is_in = |dir| {
+            file.strip_prefix(&source)
+                .is_ok_and(|it| it.iter().any(|name| name == dir))
+        };
         source_dir == "e2e/src"
             || !(is_in("tests") || is_in("testing") || file.ends_with("tests.rs"))
     });
@@ -81,7 +71,10 @@ fn assert_no_cycles(source_dir: &str, depth: usize) {
         }
     }
     let importers = dirs.get(&Module::new()).map_or(0, Parts::len);
-    assert!(importers > 3, "only {importers} parts have imports");
+    assert!(
+        importers > 3 || modules.keys().filter(|it| it.len() == 1).count() < 12,
+        "only {importers} parts of {source_dir} have imports"
+    );
     let cycles: Vec<String> = dirs
         .iter()
         .filter(|(dir, _)| dir.len() <= depth)

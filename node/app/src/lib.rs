@@ -15,7 +15,8 @@ mod background;
 pub mod disk;
 pub mod inspect;
 pub mod ports;
-pub mod restore;
+mod receipt;
+pub mod restore_volume;
 pub mod rewrite;
 mod source_usage;
 pub mod standby;
@@ -284,7 +285,7 @@ fn offline_mode(member: &Arc<Member>) -> Option<LocalBoxFuture<'_, anyhow::Resul
         return Some(rewrite::run(member, config.rewrite_from).boxed_local());
     }
     if let Some(request) = &config.restore {
-        return Some(restore::run(member, request).boxed_local());
+        return Some(restore_volume::run(member, request).boxed_local());
     }
     config.inspect.then(|| inspect::run(member).boxed_local())
 }

@@ -7,7 +7,7 @@ use std::{fs, io};
 use taskstore_proto::v1;
 use tokio::sync::watch;
 
-use super::restore::{configure, restore_dir, write_receipt};
+use super::receipt::{restore_dir, write_receipt};
 use backup::error::Error;
 use backup::progress::ProgressReporter;
 use backup::restore::RestoreSummary;
@@ -82,7 +82,7 @@ async fn settle(
         payloads,
     } = promoted;
     tracing::info!(?facts, "promoting the standby");
-    configure(&mut recovered.state, request);
+    request.configure(&mut recovered.state);
     recovered.state.await_access();
     write_receipt(volume, facts.clone(), true)?;
     rewrite(volume, successor, recovered, payloads, end_process()).await?;

@@ -2,7 +2,6 @@
 //! runs at a time, on threads that Raft does not wait for.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,16 +13,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::log_id;
 use super::running::Running;
+use super::target::Target;
 use super::usage;
-use backup::bucket::credentials::{Credentials, referred};
-use backup::bucket::destination::Destination;
 use backup::error::Error;
-use backup::layout::{Archive, lineage};
 use backup::manifest::Manifest;
 use backup::progress::ProgressReporter;
 use backup::write::{BackupSpec, find, write};
 use service::clock::now_ms;
-use storage::identity::Identity;
 
 /// Minimum interval between progress reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -37,42 +33,6 @@ pub struct Backups(Arc<Semaphore>);
 impl Default for Backups {
     fn default() -> Backups {
         Backups(Arc::new(Semaphore::new(1)))
-    }
-}
-
-/// A bucket for backups and the log, with the credentials for it.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Target {
-    pub destination: Destination,
-    pub credentials: Credentials,
-}
-
-impl Target {
-    /// Validates a destination. `dir` has the credentials and keys that it refers to.
-    pub fn of(requested: v1::BackupDestination, dir: Option<&Path>) -> Result<Target, Error> {
-        let given = |text: String| Some(text).filter(|text| !text.is_empty());
-        let credentials = Credentials::referred(dir, &requested.credentials)?;
-        let destination = Destination {
-            url: requested.url,
-            endpoint: given(requested.endpoint),
-            region: given(requested.region),
-            path_style: requested.path_style,
-            account: given(requested.account),
-            ca_pem: given(requested.ca_pem),
-            encryption_keys: referred(dir, "encryption_keys", &requested.encryption_keys)?,
-        };
-        destination.parse()?;
-        Ok(Target {
-            destination,
-            credentials,
-        })
-    }
-
-    pub async fn archive(&self, member: &Identity) -> Result<Archive, Error> {
-        Ok(Archive {
-            lineage: lineage(&member.cluster_id, member.incarnation)?,
-            bucket: self.destination.connect(&self.credentials).await?,
-        })
     }
 }
 

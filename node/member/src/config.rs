@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use taskstore_proto::v1;
 
-use crate::backups::Target;
+use crate::target::Target;
 use backup::bucket::credentials::Credentials;
 use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
@@ -36,6 +36,18 @@ pub struct RestoreRequest {
     pub namespaces: Namespaces,
     /// Where the restored store looks for a successor, if it allows takeover from its start.
     pub allow_takeover: Option<v1::BackupDestination>,
+}
+
+impl RestoreRequest {
+    /// Gives the state what the new store must have before it serves.
+    pub fn configure(&self, state: &mut state::State) {
+        if self.is_closed {
+            state.deny_all();
+        }
+        if let Some(destination) = &self.allow_takeover {
+            state.allow_takeover(destination.clone());
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

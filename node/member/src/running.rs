@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use crate::replication::Replication;
 use backup::manifest::Creator;
-use raft::consensus::{Consensus, NoSuccessor, Role, log_term};
+use raft::consensus::{Consensus, NoSuccessor, Role};
 use raft::transport::peers::Peers;
-use raft::view;
+use raft::view::{self, log_term};
 use service::metrics::Metrics;
 use service::request::Error;
 use service::snapshots::Snapshots;

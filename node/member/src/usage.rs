@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use taskstore_proto::v1::DataUsage;
 
-use crate::backups::Target;
 use crate::running::Running;
+use crate::target::Target;
 use backup::error::Error;
 use backup::usage::UsageHistory;
 

@@ -18,11 +18,9 @@ use super::membership::{self, Change, ChangeError, Guard};
 use super::read;
 use super::view;
 use storage::log::budget::Budget;
-use storage::machine::Machine;
+pub use storage::machine::Raft;
 use storage::types::{EntryBytes, LogId, MemberId, MemberName, Outcomes, TypeConfig};
 
-/// The openraft engine over our log and state machine.
-pub type Raft = openraft::Raft<TypeConfig, Machine>;
 /// All of the engine's metrics. They change several times per entry.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
 /// The leader and the membership, which change only with an election or a new configuration.
@@ -436,15 +434,10 @@ fn role_of(server: &ServerMetrics, applied: Option<&LogId>) -> Role {
         };
     }
     let term = server.vote.leader_id.term;
-    match applied.map(log_term) == Some(term) {
+    match applied.map(view::log_term) == Some(term) {
         true => Role::Leads { term },
         false => Role::Follows { leader: None },
     }
-}
-
-/// Returns the term of the leader that wrote the entry at `log_id`.
-pub fn log_term(log_id: &LogId) -> u64 {
-    log_id.committed_leader_id().term
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use openraft::storage::RaftLogReader;
 use openraft::{EntryPayload, StoredMembership as Stored};
 use taskstore_proto::v1;
 
-use super::consensus::log_term;
 use super::view;
+use super::view::log_term;
 use storage::log::disk::Disk;
 use storage::log::recovery::Recovered;
 use storage::log::{LogHooks, end_process};

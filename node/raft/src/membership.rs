@@ -11,8 +11,8 @@ use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{ChangeMembers, Precondition};
 
-use super::consensus::Raft;
 use super::read;
+use storage::machine::Raft;
 use storage::types::{LogId, MemberId, MemberName, Membership, StoredMembership, TypeConfig};
 
 type C = TypeConfig;

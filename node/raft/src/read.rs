@@ -4,7 +4,7 @@ use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::metrics::{Metric, WaitError};
 
-use super::consensus::Raft;
+use storage::machine::Raft;
 use storage::types::{LogId, TypeConfig};
 
 #[derive(Debug, thiserror::Error)]

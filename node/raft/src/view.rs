@@ -2,14 +2,18 @@
 
 use taskstore_proto::v1;
 
-use super::consensus::{RaftMetrics, log_term};
-use storage::types::StoredMembership;
+use storage::types::{LogId, StoredMembership, TypeConfig};
 
 /// Returns the effective configuration of a running member.
-pub fn effective(metrics: &RaftMetrics) -> v1::Membership {
+pub fn effective(metrics: &openraft::RaftMetrics<TypeConfig>) -> v1::Membership {
     let effective = &metrics.membership_config;
     let committed = metrics.committed_membership_config.log_id() == effective.log_id();
     of(effective, committed)
+}
+
+/// Returns the term of the leader that wrote the entry at `log_id`.
+pub fn log_term(log_id: &LogId) -> u64 {
+    log_id.committed_leader_id().term
 }
 
 /// Converts a configuration. All its lists are sorted by id.

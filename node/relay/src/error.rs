@@ -2,7 +2,18 @@
 
 use taskstore_api::CallError;
 
-use crate::postgres::UrlError;
+#[derive(Debug, thiserror::Error)]
+pub enum UrlError {
+    #[error("cannot read the file in --database-url-file")]
+    Read(#[from] std::io::Error),
+    #[error("invalid database URL: {0}")]
+    Invalid(String),
+    #[error("cannot use the database URL's {parameter}: {cause}")]
+    Certificate {
+        parameter: &'static str,
+        cause: String,
+    },
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -14,7 +14,7 @@ use super::backup::{BucketArgs, restored, single_archive};
 use super::dev;
 use app::args::restore::recovery_target;
 use app::disk;
-use app::restore::fill;
+use app::restore_volume::fill;
 use backup::layout::{Archive, BackupName};
 use backup::progress::ProgressReporter;
 use backup::restore::RestoreSource;

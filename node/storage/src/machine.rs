@@ -33,6 +33,9 @@ const BYTES_PER_LOCK: usize = 256 << 10;
 /// Returns the first entries of a range. It hides the type of the log's disk.
 type ReadLog = Box<dyn Fn(Range<u64>) -> BoxFuture<'static, io::Result<Vec<Entry>>> + Send + Sync>;
 
+/// The openraft engine over our log and state machine.
+pub type Raft = openraft::Raft<TypeConfig, Machine>;
+
 pub struct Machine {
     store: Arc<SharedState>,
     /// If set, `apply` gets placeholders, and reads the entries from here.

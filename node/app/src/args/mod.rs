@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 
 use limits::LOG_BUDGET_BYTES;
-use member::backups::Target;
 use member::config::Config;
+use member::target::Target;
 use raft::config::Timings;
 use state::model::Level;
 use storage::identity::Identity;

@@ -401,7 +401,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         config.validate().unwrap();
         let member = rig.member(config.clone());
         let order = config.restore.clone().unwrap();
-        app::restore::run(&member, &order).await.unwrap();
+        app::restore_volume::run(&member, &order).await.unwrap();
         (member.health.phase(), member.status())
     };
     let (phase, status) = run(&config).await;
@@ -439,7 +439,9 @@ async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
     let mut config = rig.config_of(volume.path(), NEW_MEMBER);
     config.restore = Some(written.latest());
     let member = rig.member(config.clone());
-    app::restore::run(&member, &written.latest()).await.unwrap();
+    app::restore_volume::run(&member, &written.latest())
+        .await
+        .unwrap();
     let reported = member.status().restore.unwrap();
     assert_eq!(
         (reported.refused, reported.outlived_by),

@@ -13,7 +13,7 @@ use super::member::{GEOMETRY, Rig};
 use super::rewrites::{NEW_MEMBER, is_begun};
 use super::volume::CrashedVolume;
 use app::disk;
-use app::restore::fill;
+use app::restore_volume::fill;
 use backup::bucket::credentials::Credentials;
 use backup::bucket::destination::Destination;
 use backup::error::Error;

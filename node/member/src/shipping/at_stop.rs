@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::monitor::POLL_INTERVAL;
-use crate::backups::Target;
 use crate::running::Running;
+use crate::target::Target;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::log::chain::{Tail, resume};

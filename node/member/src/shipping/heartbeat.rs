@@ -4,7 +4,7 @@ use taskstore_proto::v1::LogShipped;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::backups::Target;
+use crate::target::Target;
 use backup::heartbeat;
 use backup::standby::liveness::{HEARTBEAT_INTERVAL, beat};
 use backup::standby::markers::Successors;

@@ -17,8 +17,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::at_stop::AtStop;
 use self::shipper::Shipper;
-use super::backups::{Backups, Target};
+use super::backups::Backups;
 use super::running::Running;
+use super::target::Target;
 use storage::identity::Identity;
 
 #[derive(Debug, Clone, PartialEq)]

@@ -6,8 +6,8 @@ use taskstore_proto::v1::LogShipped;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use crate::backups::Target;
 use crate::running::Running;
+use crate::target::Target;
 use backup::error::{Access, Error};
 use backup::log::ship::End;
 use backup::recoverable::Check;

@@ -23,8 +23,8 @@ use tokio::time::{Instant, sleep};
 
 pub use self::permission::TakeoverError;
 use super::Member;
-use super::backups::Target;
 use super::running::Running;
+use super::target::Target;
 use backup::error::Error;
 use service::clock::now_ms;
 use service::gate::Moment;

@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{POLL_INTERVAL, is_active};
 use crate::Member;
-use crate::backups::Target;
 use crate::running::Running;
+use crate::target::Target;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::standby::markers::{self, SuccessorRecord};

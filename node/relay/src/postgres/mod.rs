@@ -16,10 +16,10 @@ use tokio_postgres::types::Type;
 pub use self::connection::Database;
 use self::inspect::{Features, inspect};
 pub use self::table::Table;
-pub use self::url::UrlError;
 use crate::batch::{BYTES_MAX, InvalidRow, ROW_BYTES_MAX, Row};
 use crate::cursor::LostRange;
 use crate::error::Error;
+pub use crate::error::UrlError;
 use crate::relay::Outbox;
 
 /// Matches the table's first index.

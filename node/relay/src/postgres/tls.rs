@@ -9,8 +9,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 
-use super::url::UrlError;
 use super::verifier::{Verifier, public_key};
+use crate::error::UrlError;
 
 #[derive(Debug, Default)]
 pub struct Tls {

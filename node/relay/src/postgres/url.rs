@@ -13,6 +13,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::SslMode;
 
 use super::tls::{Tls, Verify};
+use crate::error::UrlError;
 
 const URL_BYTES_MAX: u64 = 16 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,19 +45,6 @@ pub struct Url {
     /// Prisma's name for the default schema.
     pub schema: Option<String>,
     tls: Tls,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum UrlError {
-    #[error("cannot read the file in --database-url-file")]
-    Read(#[from] io::Error),
-    #[error("invalid database URL: {0}")]
-    Invalid(String),
-    #[error("cannot use the database URL's {parameter}: {cause}")]
-    Certificate {
-        parameter: &'static str,
-        cause: String,
-    },
 }
 
 fn invalid(reason: &str) -> UrlError {

@@ -17,8 +17,8 @@ use backup::restore::reservations;
 use backup::retention::RetentionPolicy;
 use backup::write::BackupSpec;
 use limits::BACKUPS_LISTED_MAX;
-use member::backups::Target;
 use member::running::Running;
+use member::target::Target;
 use member::{Member, shipping};
 use service::clock::now_ms;
 

@@ -9,8 +9,8 @@ use anyhow::Context;
 use super::write_durably;
 use crate::cli::DevArgs;
 use backup::bucket::credentials::Credentials;
-use member::backups::Target;
 use member::config::Config;
+use member::target::Target;
 use storage::files::if_exists;
 
 /// Names the directories with credentials and keys, and holds no secret itself.

@@ -11,15 +11,13 @@
 //!
 //! The restore is safe to interrupt and repeat: the volume stays blank until the final rename.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
+use super::receipt::{facts_message, read_receipt, restore_dir, write_receipt};
 use super::{disk, inspect, source_usage, standby};
 use backup::error::Error;
 use backup::layout::lineage;
@@ -29,10 +27,9 @@ use backup::restore::reservations::{begin_reading, has_read, reserve};
 use backup::restore::{RestoreSummary, restore};
 use backup::standby::markers::add_splits;
 use member::config::RestoreRequest;
-use member::{Member, Phase, log_id};
-use state::State;
+use member::{Member, Phase};
 use storage::files::if_exists;
-use storage::identity::{RESTORING, Volume};
+use storage::identity::Volume;
 use storage::log::Geometry;
 use storage::rewrite::Successor;
 use storage::start::StartError;
@@ -40,17 +37,6 @@ use storage::start::StartError;
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// Never deleted.
-const RECEIPT_FILE: &str = "facts.json";
-
-/// Records what was restored onto the volume.
-#[derive(Serialize, Deserialize)]
-struct Receipt {
-    #[serde(flatten)]
-    facts: RestoreSummary,
-    #[serde(default)]
-    is_claimed: bool,
-}
 
 /// An error is not a verdict on the disk, so a restart may succeed.
 pub async fn run(member: &Arc<Member>, request: &RestoreRequest) -> anyhow::Result<()> {
@@ -181,7 +167,7 @@ pub async fn fill(
         if !is_in_place {
             state.reset_successor_records();
         }
-        configure(state, request);
+        request.configure(state);
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");
         let facts = restored.facts.clone();
         write_receipt(volume, facts.clone(), is_claimed)?;
@@ -202,52 +188,4 @@ pub async fn fill(
         tracing::warn!(%error, "cannot release the retention hold; it expires within a day");
     }
     filled
-}
-
-/// Gives the state what the new store must have before it serves.
-pub(super) fn configure(state: &mut State, request: &RestoreRequest) {
-    if request.is_closed {
-        state.deny_all();
-    }
-    if let Some(destination) = &request.allow_takeover {
-        state.allow_takeover(destination.clone());
-    }
-}
-
-pub(super) fn restore_dir(volume: &Volume) -> PathBuf {
-    volume.root().join(RESTORING)
-}
-
-pub(super) fn write_receipt(
-    volume: &Volume,
-    facts: RestoreSummary,
-    is_claimed: bool,
-) -> io::Result<()> {
-    let dir = restore_dir(volume);
-    let mut file = File::create(dir.join(RECEIPT_FILE))?;
-    file.write_all(&serde_json::to_vec_pretty(&Receipt { facts, is_claimed })?)?;
-    file.sync_all()?;
-    File::open(dir)?.sync_all()
-}
-
-/// Returns `None` if the receipt is lost, which does not affect the member.
-fn read_receipt(dir: &Path) -> io::Result<Option<Receipt>> {
-    let bytes = if_exists(fs::read(dir.join(RECEIPT_FILE)))?;
-    Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
-}
-
-fn facts_message(Receipt { facts, is_claimed }: Receipt) -> v1::RestoredFacts {
-    v1::RestoredFacts {
-        backup: facts.backup.to_string(),
-        log_id: Some(log_id(facts.log_id)),
-        wall_time_ms: facts.wall_time_ms,
-        state_hash: facts.state_hash,
-        tasks: facts.tasks,
-        cluster_id: facts.lineage.cluster_id,
-        incarnation: facts.lineage.incarnation.into(),
-        is_claimed,
-        is_end: facts.is_end,
-        lossless: facts.lossless,
-        had_access_rules: facts.had_access_rules,
-    }
 }
