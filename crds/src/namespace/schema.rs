@@ -17,7 +17,7 @@ const NAME_PATTERN: &str = "^[0-9A-Za-z_][0-9A-Za-z._-]{0,62}$";
 const DURATION_PATTERN: &str =
     "^([0-9]{1,5}d|([0-9]{1,6}h)?([0-9]{1,7}m)?([0-9]{1,9}s)?([0-9]{1,12}ms)?)$";
 const DURATION_CHARS_MAX: usize = 24;
-const SIZE_PATTERN: &str = "^([1-9][0-9]{0,17}|[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)B?)$";
+const SIZE_PATTERN: &str = "^([1-9][0-9]{0,17}|([1-9][0-9]{0,5}([.][0-9]{1,3})?|0[.][1-9][0-9]{0,2})(Ki|Mi|Gi|Ti|k|M|G|T)B?)$";
 const DAY_MS: u64 = 86_400_000;
 
 pub fn queues(_: &mut SchemaGenerator) -> Schema {

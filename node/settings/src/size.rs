@@ -1,7 +1,7 @@
 //! Parses and formats byte sizes such as `4096`, `200MiB` and `5GB`.
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("must be an integer with an optional unit, such as 4096, 200MiB or 5GB")]
+#[error("must be a number with an optional unit, such as 4096, 200MiB or 1.5GB")]
 pub struct InvalidSize;
 
 /// Largest first.
@@ -23,9 +23,22 @@ pub fn parse(text: &str) -> Result<u64, InvalidSize> {
     let given = prefix(&text[number.len()..]);
     let mut units = UNITS.into_iter().chain([(1, "")]);
     let unit = units.find(|(_, unit)| prefix(unit) == given);
-    let number: Option<u64> = number.trim_end().parse().ok();
-    let bytes = unit.and_then(|(size, _)| number?.checked_mul(size));
+    let bytes = unit.and_then(|(size, _)| times(number.trim_end(), size));
     bytes.ok_or(InvalidSize)
+}
+
+/// A fraction needs a unit, and is rounded up to whole bytes.
+fn times(number: &str, unit_bytes: u64) -> Option<u64> {
+    let (whole, fraction) = number
+        .split_once('.')
+        .filter(|_| unit_bytes > 1)
+        .unwrap_or((number, ""));
+    let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
+    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    (u128::from(digits) * u128::from(unit_bytes))
+        .div_ceil(divisor)
+        .try_into()
+        .ok()
 }
 
 pub fn format(bytes: u64) -> String {
@@ -53,10 +66,12 @@ mod tests {
             ("200 mib", 200 << 20),
             ("5GB", 5_000_000_000),
             ("3k", 3_000),
+            ("1.5Gi", 3 << 29),
+            ("0.1Ki", 103),
         ] {
             assert_eq!(parse(text), Ok(bytes), "{text}");
         }
-        for text in ["", "MiB", "-1", "1.5GiB", "5s", "1BB", "16777216TiB"] {
+        for text in ["", "MiB", "-1", "1.5", "1.2.3k", "5s", "1BB", "16777216TiB"] {
             assert_eq!(parse(text), Err(InvalidSize), "{text}");
         }
     }

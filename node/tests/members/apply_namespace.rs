@@ -53,7 +53,7 @@ async fn nothing_changes_unless_every_item_is_accepted() {
     );
     assert_eq!(
         results[3],
-        "backoffInitial must not exceed backoffMax (1000)"
+        "backoffInitial must not exceed backoffMax (1000 ms)"
     );
     assert_eq!(apply(true, &valid).await, changes);
     assert_eq!(apply(false, &valid).await, changes);

@@ -63,7 +63,7 @@ fn check(rules: &v1::QueueRules) -> ApiResult<()> {
     }
     let first_ms = rules.retry_ms_first;
     if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
-        let constraint = format!("must not exceed retry_ms_max ({})", rules.retry_ms_max);
+        let constraint = format!("must not exceed retry_ms_max ({} ms)", rules.retry_ms_max);
         return Err(REQUEST.invalid("retry_ms_first", constraint).into());
     }
     Ok(())

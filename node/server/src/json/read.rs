@@ -165,6 +165,7 @@ impl<'de> Visitor<'de> for Object<'_> {
             let (Key::Field(field) | Key::Plain(field)) = key else {
                 return Err(A::Error::custom(format!("expected {}", names_of(schema))));
             };
+            let has_alternative = is_plain || matches!(key, Key::Plain(_));
             let is_given = match key {
                 Key::Plain(_) => {
                     is_plain = entries.next_value_seed(Plain { field, out })?;
@@ -176,7 +177,14 @@ impl<'de> Visitor<'de> for Object<'_> {
                 continue;
             }
             if given.iter().any(|before| std::ptr::eq(*before, field)) {
-                return Err(A::Error::custom(format!("{} is given twice", field.name)));
+                let hint = match has_alternative && matches!(field.kind, Kind::Bytes { .. }) {
+                    true => ": set either it or its JSON form",
+                    false => "",
+                };
+                return Err(A::Error::custom(format!(
+                    "{} is given twice{hint}",
+                    field.name
+                )));
             }
             if schema.is_choice && !given.is_empty() {
                 return Err(A::Error::custom("only one of the fields may be set"));

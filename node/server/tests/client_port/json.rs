@@ -110,7 +110,7 @@ async fn a_malformed_body_is_rejected_with_position_and_cause() {
         (
             br#"{"payload": "YQ==", "json": 1}"#.to_vec(),
             "body",
-            "payload is given twice",
+            "payload is given twice: set either it or its JSON form",
         ),
         (
             br#"{"payload": {"a": 1}}"#.to_vec(),
