@@ -67,6 +67,12 @@ use crate::time::TIME_PATTERN;
         json_path = ".status.summary.members"
     ),
     printcolumn(
+        name = "Used",
+        type_ = "string",
+        description = "Use of the fuller budget, memory or storage",
+        json_path = ".status.summary.used"
+    ),
+    printcolumn(
         name = "Leader",
         type_ = "string",
         description = "Pod of the current leader",
@@ -91,9 +97,36 @@ use crate::time::TIME_PATTERN;
         json_path = ".status.operation.kind"
     ),
     printcolumn(
+        name = "Stalled",
+        type_ = "string",
+        description = "Why the operator needs a person",
+        json_path = ".status.conditions[?(@.type==\"Stalled\")].reason"
+    ),
+    printcolumn(
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
+    ),
+    printcolumn(
+        name = "Memory",
+        type_ = "string",
+        description = "The memory budget",
+        json_path = ".status.capacity.memory.budget",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Storage",
+        type_ = "string",
+        description = "The storage budget",
+        json_path = ".status.capacity.storage.budget",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Scaling",
+        type_ = "string",
+        description = "The state of autoscaling",
+        json_path = ".status.conditions[?(@.type==\"ScalingLimited\")].reason",
+        priority = 1
     ),
     printcolumn(
         name = "Recoverable",

@@ -351,8 +351,12 @@ string_enum! {
         Growing,
         /// The store should grow, but has reached the maximum in `spec.autoscaling`, or the largest budget.
         AtMaximum,
-        /// A larger pod or volume cannot be had. All members keep serving, and the operator tries again.
+        /// A larger pod or volume cannot be had. Running members keep serving, and the operator tries again.
         GrowthFailed,
+        /// The data needs a size that the spec no longer allows. A store recovered from this manifest would be too small.
+        AboveMaximum,
+        /// A pod has a lower memory limit than the operator has set, so autoscaling starts too late.
+        LimitOverridden,
 
         // TakeoverReady. A standby also uses reasons of Degraded and BackupReady.
         /// The primary allows a standby to take over.
@@ -452,6 +456,7 @@ impl Reason {
             | NotGranted | StoreTooOld | ServedElsewhere | RulesCount | RulesTooEarly | RulesRefused
             | KeysUnread | RulesWaitForPods | QuotasApplied | QuotasPending | QuotasRejected
             | WithinLimits | NamespaceFull | WithinRange | Growing | AtMaximum | GrowthFailed
+            | AboveMaximum | LimitOverridden
             | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
             | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped

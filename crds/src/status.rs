@@ -506,6 +506,10 @@ pub struct Summary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub members: Option<String>,
+    /// How much of the fuller budget is in use, excluding history, such as `40%`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 24))]
+    pub used: Option<String>,
     /// The members' version, or the range of versions, such as `0.1.0-0.2.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 130))]

@@ -49,6 +49,12 @@ const SUBDOMAIN_PATTERN: &str = "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$";
         json_path = ".spec.cluster.name"
     ),
     printcolumn(
+        name = "Cluster-Namespace",
+        type_ = "string",
+        description = "Its Kubernetes namespace, if that is another one",
+        json_path = ".spec.cluster.namespace"
+    ),
+    printcolumn(
         name = "Ready",
         type_ = "string",
         description = "Whether there is nothing left to apply",
@@ -59,6 +65,12 @@ const SUBDOMAIN_PATTERN: &str = "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$";
         type_ = "string",
         description = "Applied, or the reason why not",
         json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
+    printcolumn(
+        name = "Paused",
+        type_ = "boolean",
+        description = "Whether the schedules are paused, because the grant was revoked",
+        json_path = ".status.revoked"
     ),
     printcolumn(
         name = "Age",

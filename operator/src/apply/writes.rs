@@ -14,7 +14,7 @@ use crate::clock;
 use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
 use crate::world::Rejected;
-use crate::world::sizes::{Resource, larger_successor};
+use crate::world::sizes::Resource;
 
 const OURS: &str = "taskstore.dev/";
 
@@ -32,7 +32,7 @@ pub async fn create<K: Namespaced>(scope: &Scope<'_>, context: &'static str, obj
     }
 }
 
-/// Creates the pod or the PVC of a member. If a larger successor is rejected, the plan has to roll it back.
+/// Creates the pod or the PVC of a member. A rejection is remembered, because the plan may have to give up a size.
 pub async fn create_for_member<K: Namespaced>(
     scope: &Scope<'_>,
     context: &'static str,
@@ -41,16 +41,15 @@ pub async fn create_for_member<K: Namespaced>(
 ) -> Result {
     let created = create(scope, context, object).await;
     let rejection = created.as_ref().err().filter(|error| error.is_rejection());
-    if let Some(error) = rejection.filter(|_| larger_successor(scope.cluster) == Some(subject.0)) {
-        let (message, at) = (error.to_string(), clock::now());
-        scope.memory(|memory| {
-            memory.responses.rejected_successor = Some(Rejected {
-                subject,
-                message,
-                at,
-            })
-        });
-    }
+    let rejected = rejection.map(|error| Rejected {
+        subject,
+        message: error.to_string(),
+        at: clock::now(),
+    });
+    scope.memory(|memory| {
+        let known = &mut memory.responses.rejected_create;
+        *known = rejected.or(known.take().filter(|it| it.subject != subject));
+    });
     created
 }
 

@@ -8,6 +8,7 @@
 mod app;
 pub mod backups;
 mod cache;
+mod expansion;
 mod in_place;
 mod kinds;
 mod nodes;

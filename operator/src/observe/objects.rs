@@ -112,6 +112,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
     let spec = claim.spec.as_ref();
     let resources = spec.and_then(|spec| spec.resources.as_ref());
     let status = claim.status.as_ref();
+    let requested_bytes = bytes(resources.and_then(|it| it.requests.as_ref())).unwrap_or(0);
     Some(Volume {
         name: meta.name.clone()?,
         uid: meta.uid.clone()?,
@@ -126,7 +127,10 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         lifecycle: lifecycle(meta),
         settings: annotation(meta, annotation::STORAGE).map(str::to_owned),
         class: spec.and_then(|spec| spec.storage_class_name.clone()),
-        requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
+        requested_bytes,
+        expansion: status
+            .map(|it| super::expansion::read(it, requested_bytes))
+            .unwrap_or_default(),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
         memory_limit: annotation(meta, annotation::MEMORY_LIMIT)
             .and_then(|it| quantity::units(&Quantity(it.into()))),

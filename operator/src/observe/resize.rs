@@ -21,13 +21,13 @@ pub fn read(
     status: Option<&ContainerStatus>,
     conditions: &[PodCondition],
 ) -> Resize {
-    let (_, wanted) = memory(container.resources.as_ref());
-    let (_, actual) = memory(status.and_then(|it| it.resources.as_ref()));
+    let wanted = memory(container.resources.as_ref());
+    let actual = memory(status.and_then(|it| it.resources.as_ref()));
     // cgroups round a limit down to whole pages, which have up to 64 KiB.
-    if actual
-        .zip(wanted)
-        .is_none_or(|(actual, wanted)| actual.abs_diff(wanted) < 64 << 10)
-    {
+    let mut pairs = [actual.0.zip(wanted.0), actual.1.zip(wanted.1)]
+        .into_iter()
+        .flatten();
+    if pairs.all(|(actual, wanted)| actual.abs_diff(wanted) < 64 << 10) {
         return Resize::Done;
     }
     let mut own = conditions
@@ -54,6 +54,25 @@ mod tests {
     use crate::fixtures;
     use crate::observe::{ClusterObject, objects};
     use crate::world::Resize;
+
+    #[test]
+    fn a_resize_is_not_done_while_the_node_refuses_the_request() {
+        let with = |request| json!({"name": "c", "resources": {"requests": {"memory": request}, "limits": {"memory": "4Gi"}}});
+        let container = serde_json::from_value(with("4Gi")).unwrap();
+        let condition =
+            json!({"type": "PodResizePending", "status": "True", "reason": "Infeasible"});
+        let conditions = [serde_json::from_value(condition).unwrap()];
+        for (request, expected) in [
+            ("512Mi", Resize::Infeasible(String::new())),
+            ("4Gi", Resize::Done),
+        ] {
+            let status = serde_json::from_value(with(request)).unwrap();
+            assert_eq!(
+                super::read(&container, Some(&status), &conditions),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn a_cached_pod_shows_how_far_its_resize_is() {

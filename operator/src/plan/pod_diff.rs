@@ -139,6 +139,8 @@ impl<'a> DesiredPod<'a> {
         }
         let is_serving = pod.start == StartMode::Serve && pod.runs();
         match self.memory.is_automatic() {
+            // Only the user changes the request alone.
+            true if limit == self.memory.wanted() => self.resize_problem(pod).is_none(),
             // Nobody is watching, and a larger pod may not fit, so a serving pod is never deleted in order to grow.
             true => is_serving || limit >= self.memory.current,
             // Members without budgets read their limit only at startup, and so does a variable that refers to it.
@@ -176,7 +178,7 @@ impl<'a> DesiredPod<'a> {
         let wanted = self.memory.wanted();
         let rejected = self.observed.responses.rejected_resize.get(&pod.member);
         match &pod.resize {
-            _ if pod.memory_limit != Some(wanted) => {
+            _ if !pod.asks_for(&Memory::grown(self.cluster, wanted)?) => {
                 let rejected =
                     rejected.filter(|it| it.subject.0 == pod.uid && it.subject.1 == wanted);
                 rejected.map(|it| it.message.clone())

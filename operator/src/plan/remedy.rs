@@ -5,6 +5,7 @@ use crds::{MemberId, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 
 use super::pod_diff::{DesiredPod, PodChange};
+use super::waiting::busy_since;
 use crate::world::sizes::{Memory, Resource, Size};
 use crate::world::{Observed, Pod, Rejected, Volume};
 
@@ -16,6 +17,7 @@ pub struct Desired<'a> {
     pub storage: Size,
     pub class: Option<&'a str>,
     pub pod: DesiredPod<'a>,
+    busy_since: Option<Timestamp>,
     observed: &'a Observed,
     now: Timestamp,
 }
@@ -81,6 +83,7 @@ impl<'a> Desired<'a> {
             storage: Resource::Storage.size(cluster),
             class: cluster.spec.storage.class_name.as_deref(),
             pod: DesiredPod::of(cluster, observed, now),
+            busy_since: busy_since(cluster),
             observed,
             now,
         }
@@ -129,12 +132,21 @@ impl<'a> Desired<'a> {
             });
         }
         volume.capacity_bytes.filter(|has| *has < size.wanted())?;
+        let status = &volume.expansion;
+        if status.is_infeasible {
+            return Some(Expansion::Failed(
+                status.message.clone().unwrap_or_default(),
+            ));
+        }
+        let began = match size.is_automatic() {
+            true => size.since.unwrap_or_default(),
+            false => status.since.or(self.busy_since).unwrap_or(self.now),
+        };
         // A volume may expand only while it is mounted.
         let pod = self.observed.pod_of(volume.member);
-        let since = pod.map(|it| it.created.max(size.since.unwrap_or_default()));
-        let fails_at = since.map(|it| it + EXPANSION_MAX);
-        let message = format!("the volume has not expanded within {EXPANSION_MAX:#}");
-        Some(match fails_at.filter(|_| size.is_automatic()) {
+        let mut message = format!("the volume has not expanded within {EXPANSION_MAX:#}");
+        message.extend(status.message.iter().map(|it| format!(" ({it})")));
+        Some(match pod.map(|it| it.created.max(began) + EXPANSION_MAX) {
             Some(at) if at <= self.now => Expansion::Failed(message),
             at => Expansion::Pending(at),
         })

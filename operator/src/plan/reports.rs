@@ -151,9 +151,24 @@ described_enum! {
 described_enum! {
     /// Input for the ScalingLimited condition, the worst first. Sizes are in bytes.
     #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-    Scaling, condition -> Condition {
+    Scaling, condition(names) -> Condition {
+        CannotStart(size: u64, problem: String) => yes(Reason::GrowthFailed, format!(
+            "members cannot start with the {} of memory that autoscaling gave them; make room, or lower \
+             spec.autoscaling.maxMemory: {problem}", of_bytes(*size).0,
+        ));
+
         Failed(resource: Resource, size: u64, problem: String) => yes(Reason::GrowthFailed, format!(
             "{resource} cannot grow to {}, and all members keep serving: {problem}", of_bytes(*size).0,
+        ));
+
+        Overridden(member: MemberId, size: u64) => yes(Reason::LimitOverridden, format!(
+            "{} has a memory limit of {}, less than the operator has set, so the store fills up before it grows; \
+             set the request equal to the limit, or stop what lowers it", names.of(*member), of_bytes(*size).0,
+        ));
+
+        AboveMaximum(resource: Resource, size: u64) => yes(Reason::AboveMaximum, format!(
+            "the data needs {} of {resource} per member, which a store recovered from this manifest would not get; \
+             raise {}", of_bytes(*size).0, resource.max_field(),
         ));
 
         AtMaximum(resource: Resource) => yes(Reason::AtMaximum, format!(

@@ -33,11 +33,15 @@ pub enum Ends {
 }
 
 /// Returns when a problem that usually goes away, such as a Secret that is synced after its store, has lasted too long.
-/// The time counts from when the operator began to work towards the spec.
 pub fn patience_ends(cluster: &TaskStoreCluster) -> Option<Timestamp> {
+    Some(busy_since(cluster)? + PATIENCE)
+}
+
+/// Returns when the operator began to work towards the spec.
+pub fn busy_since(cluster: &TaskStoreCluster) -> Option<Timestamp> {
     let known = get(&recorded(cluster).conditions, ConditionType::Progressing);
     let known = known.filter(|it| it.status == State::True.as_str())?;
-    Some(known.last_transition_time.0 + PATIENCE)
+    Some(known.last_transition_time.0)
 }
 
 fn info(ends: Ends, degrades: bool, reason: Reason, message: impl Into<String>) -> WaitInfo {
@@ -449,8 +453,14 @@ described_enum! {
             names.list(members), describe(sizes),
         ));
 
-        VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
-            "waiting for the PVCs of {} to expand", names.list(members),
+        VolumesExpanding(members: Vec<MemberId>, status: Option<String>) => wait(Reason::WaitingForVolumes, format!(
+            "waiting for the PVCs of {} to expand{}", names.list(members),
+            status.as_ref().map(|it| format!(" ({it})")).unwrap_or_default(),
+        ));
+
+        ExpansionFailed(members: Vec<MemberId>, message: String) => stall(Reason::VolumeGrowthRefused, format!(
+            "cannot expand the PVCs of {}: {message}; if the driver expands only unused or newly mounted volumes, run \
+             kubectl taskstore restart, or else revert spec.storage.size", names.list(members),
         ));
 
         ExpansionRejected { members: Vec<MemberId>, message: String, advice: Advice } => {

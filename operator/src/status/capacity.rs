@@ -2,6 +2,7 @@
 
 use crds::Reason;
 use crds::capacity::{BudgetStatus, CapacityStatus};
+use crds::quantity::units;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::view::View;
@@ -20,6 +21,15 @@ pub fn next(view: &View<'_>) -> Option<CapacityStatus> {
         storage: budget(capacity.storage),
         history: quantity(capacity.history_bytes),
     })
+}
+
+/// The use of the fuller budget, in percent.
+pub fn used(view: &View<'_>) -> Option<String> {
+    let CapacityStatus {
+        memory, storage, ..
+    } = next(view)?;
+    let percent = |it: BudgetStatus| (units(&it.used)? * 100).checked_div(units(&it.budget)?);
+    Some(format!("{}%", percent(memory).max(percent(storage))?))
 }
 
 /// A volume that has not reached its request counts with the size that it has.

@@ -63,9 +63,14 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         Some(_) => optional.push((ConditionType::CapacityAvailable, capacity::available(view))),
         None => remove(&mut status.conditions, ConditionType::CapacityAvailable),
     }
-    let scaling = plan.scaling.iter().map(Scaling::condition);
+    let scaling = plan.scaling.iter().map(|it| it.condition(view.names));
     let scaling = scaling.reduce(|worst, it| (worst.0, worst.1, format!("{}; {}", worst.2, it.2)));
-    match cluster.spec.autoscaling.is_some() || Resource::Memory.size(cluster).is_automatic() {
+    let was_limited = is_true(&status.conditions, ConditionType::ScalingLimited);
+    let is_limited = scaling
+        .as_ref()
+        .map_or(was_limited, |it| it.0 == State::True);
+    let is_grown = Resource::Memory.size(cluster).is_automatic();
+    match cluster.spec.autoscaling.is_some() || is_grown || is_limited {
         true => optional.push((ConditionType::ScalingLimited, scaling)),
         false => remove(&mut status.conditions, ConditionType::ScalingLimited),
     }
@@ -261,7 +266,13 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let advice = pod::advice(cluster, &message);
         let field = rejected_field::find(cluster, &message).filter(|_| error.is_rejection());
         let field = field.map_or(String::new(), |field| format!("{field}: "));
-        return yes(reason, format!("{field}{message}{advice}"));
+        let source = match plan.scaling.first() {
+            Some(Scaling::CannotStart(..)) => {
+                "; autoscaling chose this size, see the ScalingLimited condition"
+            }
+            _ => "",
+        };
+        return yes(reason, format!("{field}{message}{advice}{source}"));
     }
     // A rejected restore takes precedence over an overdue operation, because this reason fails the TaskStoreRestore.
     let mut waiting = plan.waiting.iter();

@@ -67,7 +67,7 @@ pub fn next(
         volume_size: capacity::largest_volume(&view),
         backup: backups::next(cluster, observed, plan),
         template: template(observed).or(old.template.clone()),
-        summary: Some(summary(&members, voters)),
+        summary: Some(summary(&view, &members, voters)),
         selector: Some(names::pod_selector(cluster_name(cluster))),
         replicas: i32::try_from(voters).unwrap_or(i32::MAX),
         // The Service sends clients to these.
@@ -118,13 +118,14 @@ fn template(observed: &Observed) -> Option<Template> {
     })
 }
 
-fn summary(members: &[MemberStatus], voters: usize) -> Summary {
+fn summary(view: &View<'_>, members: &[MemberStatus], voters: usize) -> Summary {
     let is_healthy =
         |member: &&MemberStatus| member.role == Role::Voter && member.health == Health::CaughtUp;
     let healthy = members.iter().filter(is_healthy).count();
     let versions = members.iter().filter_map(|member| member.version.as_ref());
     let version = versions.clone().min().zip(versions.max());
     Summary {
+        used: capacity::used(view),
         members: Some(format!("{healthy}/{voters}")),
         version: version.map(|(first, last)| match first == last {
             true => first.clone(),

@@ -20,6 +20,16 @@ pub struct Capacity {
     pub has_quotas: bool,
 }
 
+impl Capacity {
+    pub fn usage(&self) -> DataUsage {
+        DataUsage {
+            memory_bytes: self.memory.used_bytes,
+            storage_bytes: self.storage.used_bytes,
+            history_bytes: self.data_bytes.saturating_sub(self.memory.used_bytes),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
     pub budget_bytes: u64,

@@ -44,7 +44,7 @@ pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
 use standby::TakeoverReport;
-pub use volume::{Volume, VolumeState, recreate_from};
+pub use volume::{ExpansionStatus, Volume, VolumeState, recreate_from};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
@@ -97,8 +97,8 @@ pub struct Responses {
     pub rejected_expansion: BTreeMap<MemberId, Rejected<u64>>,
     /// Rejected resizes, with the pod's UID and the requested memory limit in bytes.
     pub rejected_resize: BTreeMap<MemberId, Rejected<(String, u64)>>,
-    /// The last rejected pod or PVC of a member that was to replace a smaller one.
-    pub rejected_successor: Option<Rejected<(MemberId, sizes::Resource)>>,
+    /// The last rejected pod or PVC of a member.
+    pub rejected_create: Option<Rejected<(MemberId, sizes::Resource)>>,
     /// The last rejected restore test pod, with its location.
     pub rejected_restore_test: Option<Rejected<String>>,
     pub applied_rules: Option<AppliedRules>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crds::MemberId;
+use crds::{MemberId, quantity};
 use jiff::Timestamp;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
@@ -107,6 +107,13 @@ impl Pod {
 
     pub fn hashed_limit(&self) -> Option<u64> {
         self.hashed_memory.as_ref().map(Memory::limit_bytes)
+    }
+
+    /// Whether the pod's spec has this request and limit.
+    pub fn asks_for(&self, memory: &Memory) -> bool {
+        self.memory_limit == Some(memory.limit_bytes())
+            && self.memory_request.or(self.memory_limit)
+                == quantity::units(memory.request_or_limit())
     }
 
     pub fn runs(&self) -> bool {

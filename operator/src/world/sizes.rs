@@ -46,6 +46,11 @@ impl Size {
         self.target.is_some() || self.current > self.min
     }
 
+    /// The largest size that the spec allows.
+    pub fn allowed(self) -> u64 {
+        self.max.unwrap_or(self.min)
+    }
+
     pub fn has_failed(self) -> bool {
         self.retry_at.is_some()
     }

@@ -2,6 +2,7 @@
 
 use crds::template::TemplateMetadata;
 use crds::{MemberId, TaskStoreCluster};
+use jiff::Timestamp;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
 
@@ -38,8 +39,17 @@ pub struct Volume {
     pub requested_bytes: u64,
     /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,
+    pub expansion: ExpansionStatus,
     /// The memory limit that autoscaling has given the member, in bytes.
     pub memory_limit: Option<u64>,
+}
+
+/// What the storage driver and the kubelet say about an unfinished expansion.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExpansionStatus {
+    pub since: Option<Timestamp>,
+    pub message: Option<String>,
+    pub is_infeasible: bool,
 }
 
 impl Volume {

@@ -598,3 +598,188 @@ fn a_size_that_no_volume_has_reached_can_be_reverted() {
         });
     }
 }
+
+#[test]
+fn a_grown_store_whose_pods_no_longer_fit_starts_at_the_size_in_its_manifest() {
+    let obstacles: [fn(&mut World); 2] = [
+        |world| (world.room.quota, world.room.is_quota_new) = (Some(Resource::Memory), true),
+        |world| world.room.node_memory_mib = Some(600),
+    ];
+    let remedies: [fn(&mut World); 3] = [
+        |world| world.edit(|it| it.spec.autoscaling = None),
+        |world| {
+            world.edit(|it| {
+                it.spec.autoscaling.as_mut().unwrap().max_memory = Some(Quantity("512Mi".into()))
+            })
+        },
+        |world| {
+            world.edit(|it| it.spec.autoscaling = None);
+            world.recreate();
+        },
+    ];
+    for (obstacle, remedy) in obstacles
+        .into_iter()
+        .flat_map(|it| remedies.map(|remedy| (it, remedy)))
+    {
+        for begin in [scaling::<1> as fn(&mut World), scaling::<3>] {
+            twice(begin, |test| {
+                test.fill(100, 0);
+                test.fill(0, 0);
+                obstacle(&mut test.world);
+                test.world.objects.pods.clear();
+                (0..5).for_each(|_| drop(test.world.step()));
+                assert_condition(
+                    &test.world,
+                    ScalingLimited,
+                    "True GrowthFailed: members cannot start with the 1Gi of memory that autoscaling gave them",
+                );
+                remedy(&mut test.world);
+                test.world.run();
+                test.assert_settled((512, 10));
+            });
+        }
+    }
+}
+
+#[test]
+fn a_store_that_depends_on_a_size_beyond_its_manifest_says_so() {
+    for (used_mib, payload_mib, size) in [(100, 0, "1Gi of memory"), (0, 3_000, "20Gi of storage")]
+    {
+        twice(scaling::<3>, |test| {
+            test.fill(used_mib, payload_mib);
+            test.edit_range(json!(null));
+            assert_condition(
+                &test.world,
+                ScalingLimited,
+                &format!("True AboveMaximum: the data needs {size}"),
+            );
+            // Pods that can start keep their size, even if all of them restart at once.
+            let sizes = test.sizes();
+            test.world.objects.pods.clear();
+            test.world.run();
+            assert_eq!(test.sizes(), sizes);
+            test.fill(0, 0);
+            assert_condition(&test.world, ScalingLimited, "absent");
+        });
+    }
+}
+
+#[test]
+fn a_limit_that_something_else_has_lowered_is_reported() {
+    twice(scaling::<3>, |test| {
+        test.world.pod_mut(m(2)).memory_limit = Some(256 * MIB);
+        test.run();
+        assert_condition(
+            &test.world,
+            ScalingLimited,
+            "True LimitOverridden: demo-1-2 has a memory limit of 256Mi",
+        );
+    });
+}
+
+#[test]
+fn a_higher_request_that_is_refused_in_place_restarts_the_pods() {
+    for resizing in [Resizing::Rejected, Resizing::Infeasible] {
+        for used_mib in [0, 100] {
+            twice(scaling::<3>, |test| {
+                let request = |test: &mut Test, size: &str| {
+                    test.world.edit(|it| {
+                        drop(
+                            it.spec
+                                .resources
+                                .requests
+                                .insert("memory".into(), Quantity(size.into())),
+                        )
+                    });
+                    test.run();
+                };
+                request(test, "128Mi");
+                test.fill(used_mib, 0);
+                test.world.room.resizing = resizing;
+                request(test, "512Mi");
+                assert_eq!(test.restarts(), 3);
+                assert_condition(&test.world, Progressing, "False Settled");
+            });
+        }
+    }
+}
+
+#[test]
+fn an_expansion_that_does_not_finish_stalls_after_ten_minutes() {
+    twice(scaling::<3>, |test| {
+        test.after(3_600);
+        test.world.room.is_expansion_stuck = true;
+        test.world
+            .edit(|it| it.spec.storage.size = Quantity("20Gi".into()));
+        test.run();
+        test.after(590);
+        assert_condition(&test.world, Stalled, "absent");
+        test.after(11);
+        assert_condition(&test.world, Stalled, "True VolumeGrowthRefused");
+        assert!(condition(&test.world, Stalled).contains("kubectl taskstore restart"));
+    });
+}
+
+#[test]
+fn a_step_never_reports_the_old_size_as_enough() {
+    let mut world = World::new();
+    scaling::<3>(&mut world);
+    world.contents.used_mib = 100;
+    for _ in 0..10 {
+        world.step();
+        assert!(!condition(&world, ScalingLimited).contains("512Mi"));
+    }
+    assert_condition(&world, ScalingLimited, "False WithinRange");
+    assert_eq!(json!(status(&world).summary)["used"], "30%");
+}
+
+#[test]
+fn an_infeasible_expansion_fails_at_once() {
+    for is_automatic in [false, true] {
+        twice(scaling::<1>, |test| {
+            test.world.room.is_expansion_stuck = true;
+            match is_automatic {
+                true => test.world.contents.payload_mib = 3_000,
+                false => test
+                    .world
+                    .edit(|it| it.spec.storage.size = Quantity("20Gi".into())),
+            }
+            test.run();
+            let status = &mut test
+                .world
+                .objects
+                .volumes
+                .values_mut()
+                .next()
+                .unwrap()
+                .expansion;
+            (status.is_infeasible, status.message) = (true, Some("too large".into()));
+            test.run();
+            match is_automatic {
+                true => test.assert_settled((512, 20)),
+                false => assert!(condition(&test.world, Stalled).contains("demo-1-1: too large")),
+            }
+        });
+    }
+}
+
+#[test]
+fn an_election_is_no_reason_to_give_up_memory_that_the_data_needs() {
+    twice(scaling::<3>, |test| {
+        test.fill(100, 0);
+        test.edit_range(json!(null));
+        test.world.room.node_memory_mib = Some(600);
+        test.world.pod_mut(m(3)).lifecycle = Lifecycle::Deleting;
+        test.run();
+        test.world.raft.leader = None;
+        let seen = test.world.look().unwrap();
+        assert!(
+            seen.1.pod_of(m(3)).unwrap().problem.is_some()
+                && seen.1.leader(&status(&test.world)).is_none()
+        );
+        assert_eq!(
+            test.world.plan_for(&seen).progress.autoscaling,
+            status(&test.world).autoscaling
+        );
+    });
+}

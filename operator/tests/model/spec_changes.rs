@@ -99,7 +99,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
                 applied_quotas: _,
                 snapshot: _,
                 rejected_resize: _,
-                rejected_successor: _,
+                rejected_create: _,
                 // Existing backups stay, whatever the spec says now.
                 rejected_restore_test: _,
             },
@@ -221,6 +221,7 @@ fn volume_line(volume: &Volume) -> String {
         lifecycle,
         requested_bytes,
         capacity_bytes,
+        expansion: _,
         memory_limit,
         // Repeats the spec, up to the moment when the store begins.
         settings: _,

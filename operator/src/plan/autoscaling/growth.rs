@@ -67,7 +67,7 @@ pub fn should_continue(draft: &mut Draft<'_>, change: &Change<'_>, old: MemberId
 fn failure(draft: &Draft<'_>, change: &Change<'_>) -> Option<Failure> {
     let membership = &change.leader.raft.membership;
     let new = *change.new.iter().find(|it| !membership.contains(**it))?;
-    let rejected = draft.observed.responses.rejected_successor.as_ref();
+    let rejected = draft.observed.responses.rejected_create.as_ref();
     if let Some(rejected) = rejected.filter(|it| it.subject.0 == new) {
         return Some((Some(rejected.subject.1), rejected.message.clone()));
     }

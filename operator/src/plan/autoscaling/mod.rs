@@ -11,6 +11,7 @@
 
 mod demand;
 pub mod growth;
+mod range;
 mod record;
 mod scale_down;
 mod sizing;
@@ -29,8 +30,10 @@ pub fn plan(draft: &mut Draft<'_>) {
     follow_source(draft);
     scale_down::plan(draft);
     let mut states = Vec::from_iter(Resource::ALL.into_iter().filter_map(|it| grow(draft, it)));
-    // Without a leader, nothing new is known.
-    if states.is_empty() && draft.serving().is_some() {
+    states.extend(range::problems(draft));
+    // Without a leader, nothing new is known. New sizes are reported once they are recorded.
+    let is_recorded = draft.plan.progress.autoscaling == draft.recorded.autoscaling;
+    if states.is_empty() && draft.serving().is_some() && is_recorded {
         let sizes = Resource::ALL.map(|it| (it, draft.size(it).current));
         states.push(Scaling::WithinRange(sizes));
     }
@@ -108,8 +111,15 @@ pub fn rebuild(draft: &mut Draft<'_>) {
     let volumes = draft.observed.volumes.values();
     let volumes =
         Vec::from_iter(volumes.filter(|it| it.is_in_use() && it.state == VolumeState::Formatted));
+    if let Some(bytes) = range::fallback(draft) {
+        let bytes = Some(bytes).filter(|it| *it > draft.desired.memory.min);
+        for volume in volumes.iter().filter(|it| it.memory_limit > bytes) {
+            draft.act(VolumeAction::SetMemoryLimit(volume.seen(), bytes));
+        }
+    }
+    draft.plan.scaling = range::problems(draft);
     let limits = volumes.iter().map(|it| it.memory_limit.unwrap_or(0));
-    if let (Some(current), Some(target @ 1..)) = (limits.clone().min(), limits.max()) {
+    if let (Some(current), Some(target)) = (limits.clone().min(), limits.max()) {
         draft.set_size(
             Resource::Memory,
             current,

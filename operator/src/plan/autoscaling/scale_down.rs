@@ -6,15 +6,19 @@ use crds::quantity;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::range;
 use super::sizing::{budget, fits};
 use crate::plan::draft::Draft;
 use crate::plan::loss::round_up;
 use crate::plan::pod_diff::outdated;
-use crate::world::capacity::{Capacity, DataUsage};
+use crate::world::capacity::Capacity;
 use crate::world::sizes::Resource::Memory;
 
 pub fn plan(draft: &mut Draft<'_>) {
     forget_last(draft);
+    if let Some(bytes) = range::fallback(draft) {
+        return lower(draft, bytes);
+    }
     let Some(capacity) = draft
         .serving()
         .and_then(|it| draft.observed.capacity(it.id))
@@ -23,15 +27,8 @@ pub fn plan(draft: &mut Draft<'_>) {
     };
     let (cluster, size) = (draft.cluster, draft.desired.memory);
     let (min, current) = (size.min, size.current);
-    let max = size.max.unwrap_or(min);
-    let usage = DataUsage {
-        memory_bytes: capacity.memory.used_bytes,
-        history_bytes: capacity
-            .data_bytes
-            .saturating_sub(capacity.memory.used_bytes),
-        storage_bytes: 0,
-    };
-    if current > max && fits(cluster, Memory, max, usage) {
+    let max = size.allowed();
+    if current > max && fits(cluster, Memory, max, capacity.usage()) {
         // The user has lowered or removed the maximum.
         return lower(draft, max);
     }

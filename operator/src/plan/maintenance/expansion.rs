@@ -48,8 +48,13 @@ fn expand(draft: &mut Draft<'_>, volume: &Volume, expansion: Expansion) {
         }
         Expansion::Pending(fails_at) => {
             fails_at.into_iter().for_each(|at| draft.wake_at(at));
-            draft.wait_for(volume.member, Waiting::VolumesExpanding);
+            draft.wait_for(volume.member, |members| {
+                Waiting::VolumesExpanding(members, volume.expansion.message.clone())
+            });
         }
-        Expansion::Failed(_) => {}
+        Expansion::Failed(_) if size.is_automatic() => {}
+        Expansion::Failed(why) => draft.wait_for(volume.member, |members| {
+            Waiting::ExpansionFailed(members, why.clone())
+        }),
     }
 }

@@ -1,7 +1,6 @@
 //! Raises the memory of running pods in place. If Kubernetes cannot, `rollout` restarts the pod for a change of the
 //! spec, and `growth` replaces the member for autoscaling.
 
-use crds::quantity;
 use jiff::SignedDuration;
 
 use crate::actions::PodAction;
@@ -26,12 +25,8 @@ pub fn plan(draft: &mut Draft<'_>) {
 }
 
 fn resize(draft: &mut Draft<'_>, pod: &Pod, memory: Memory) {
-    let wanted = (
-        quantity::units(memory.request_or_limit()),
-        Some(memory.limit_bytes()),
-    );
     let is_blocked = draft.desired.pod.resize_problem(pod).is_some();
-    if (pod.memory_request.or(pod.memory_limit), pod.memory_limit) != wanted {
+    if !pod.asks_for(&memory) {
         let rejected = draft.observed.responses.rejected_resize.get(&pod.member);
         let rejected = rejected.filter(|it| it.subject == (pod.uid.clone(), memory.limit_bytes()));
         if rejected.is_none_or(|it| draft.is_due_at(it.at + RETRY_AFTER)) {

@@ -29,6 +29,8 @@ pub struct Room {
     pub node_memory_mib: Option<u64>,
     /// A quota rejects new pods or PVCs that are larger than the spec's.
     pub quota: Option<Resource>,
+    /// The quota came after the store had grown, so it may reject any member.
+    pub is_quota_new: bool,
     /// Expansions are accepted, but never finish.
     pub is_expansion_stuck: bool,
     /// Every volume is a directory in a file system of this size.
@@ -53,7 +55,7 @@ pub fn forget_rejections(observed: &mut Observed) {
     let responses = &mut observed.responses;
     responses.rejected_expansion.clear();
     responses.rejected_resize.clear();
-    responses.rejected_successor = None;
+    responses.rejected_create = None;
 }
 
 pub fn describe(status: &TaskStoreClusterStatus) -> String {
@@ -132,12 +134,12 @@ impl World {
             return Ok(());
         }
         assert!(
-            sizes::larger_successor(seen) == Some(member),
+            self.room.is_quota_new || sizes::larger_successor(seen) == Some(member),
             "{member} cannot start"
         );
-        self.objects.responses.rejected_successor = Some(world::Rejected {
+        self.objects.responses.rejected_create = Some(world::Rejected {
             subject: (member, resource),
-            message: "exceeded quota".into(),
+            message: format!("exceeded quota for {resource}"),
             at: self.now,
         });
         Err(Rejected("exceeded quota"))
