@@ -7,8 +7,8 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use tracing::debug;
 
 use crate::actions::ActionInfo;
-use crate::status::transitions;
-use crate::world::{Names, cluster_name, recorded, rfc3339};
+use crate::status::{gaps, transitions};
+use crate::world::{Names, cluster_name, recorded};
 
 /// The API server rejects Events with longer fields.
 const ACTION_BYTES_MAX: usize = 128;
@@ -41,6 +41,10 @@ impl Events {
 
     pub fn applied(&self, to: &TaskStoreNamespace, changes: String) {
         self.publish(to, build(false, "Applied", changes));
+    }
+
+    pub fn warn(&self, to: &impl Resource<DynamicType = ()>, reason: &str, message: String) {
+        self.publish(to, build(true, reason, message));
     }
 
     /// Runs in the background, so that it never delays a reconcile.
@@ -89,8 +93,10 @@ fn status_events(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus)
     });
     let is_new = |gap: &&_| before.is_none_or(|before| !before.gaps.contains(gap));
     let gaps = backup.gaps.iter().filter(is_new).map(|gap| {
-        let (from, to) = (rfc3339(gap.from.0), rfc3339(gap.to.0));
-        let message = format!("point-in-time restore is unavailable between {from} and {to}");
+        let message = format!(
+            "point-in-time restore is unavailable {}",
+            gaps::describe(gap)
+        );
         warning("BreakLog", message)
     });
     result.into_iter().chain(gaps).collect()

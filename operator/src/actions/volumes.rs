@@ -32,7 +32,8 @@ described_enum! {
         /// `size` is a Kubernetes quantity. A rejection is remembered.
         Expand(volume: VersionedRef, size: String) => ActionInfo::new("GrowVolume",
             format!("expand PVC of {} to {size}", names.of(volume.member)),
-            "volumes expand online, and the patch is conditional on the resourceVersion").heals();
+            "volumes expand online, and the patch is conditional on the resourceVersion").heals()
+            .note(format!("request {size} for the PVC of {}", names.of(volume.member)));
 
         /// Records the memory limit that autoscaling has given the member, or that it has none.
         SetMemoryLimit(volume: VersionedRef, bytes: Option<u64>) => ActionInfo::new("SetMemoryLimit",

@@ -1,7 +1,7 @@
 //! Creates, labels, expands, adopts and deletes the members' PVCs.
 
 use crds::names::{self, annotation, label};
-use crds::{MemberId, TaskStoreCluster, quantity};
+use crds::{MemberId, Reason, TaskStoreCluster, quantity};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim as Pvc;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
@@ -104,6 +104,11 @@ async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result 
     };
     let (member, error) = (scope.names().of(volume.member), &rejected.message);
     warn!(member, error, "failed to expand PVC");
+    let message = format!("the PVC of {member} cannot expand to {size}: {error}");
+    scope
+        .ctx
+        .events
+        .warn(scope.cluster, Reason::VolumeGrowthRefused.as_str(), message);
     scope.memory(|memory| {
         memory
             .responses

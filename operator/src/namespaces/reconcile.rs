@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crds::conditions::get;
 use crds::namespace::ItemError;
-use crds::{MemberId, Reason, TaskStoreNamespace, TaskStoreNamespaceStatus};
+use crds::{ConditionType, MemberId, Reason, TaskStoreNamespace, TaskStoreNamespaceStatus};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use kube::runtime::controller::Action as Requeue;
@@ -85,7 +86,16 @@ pub async fn reconcile(resource: Arc<TaskStoreNamespace>, shared: Arc<Shared>) -
         generation,
         clock::now(),
     );
+    let stalled = |status: &TaskStoreNamespaceStatus| {
+        get(&status.conditions, ConditionType::Stalled).cloned()
+    };
+    let before = pass.resource.status.as_ref().and_then(stalled);
     pass.save().await?;
+    if let Some(now) =
+        stalled(&pass.status).filter(|now| before.is_none_or(|it| it.reason != now.reason))
+    {
+        ctx.events.warn(&pass.resource, &now.reason, now.message);
+    }
     Ok(Requeue::requeue(wait))
 }
 

@@ -3,7 +3,7 @@
 use crds::conditions::{self, Kstatus, set_phase};
 use crds::namespace::{ERRORS_MAX, ItemError};
 use crds::{ConditionType, Reason, TaskStoreNamespaceStatus};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum State {
@@ -36,6 +36,9 @@ pub fn report(
             status.errors = errors;
             (Kstatus::Stalled, Reason::ItemsRejected, message)
         }
+        (State::Waiting(reason @ Reason::NotGranted, message), _) if has_waited(status, now) => {
+            (Kstatus::Stalled, reason, message)
+        }
         (State::Waiting(reason, message), _) => (Kstatus::InProgress, reason, message),
         (State::Unavailable(message), _) => {
             (Kstatus::InProgress, Reason::WaitingForLeader, message)
@@ -62,6 +65,13 @@ pub fn report(
     );
 }
 
+/// A grant in the same commit may be synced a little later.
+fn has_waited(status: &TaskStoreNamespaceStatus, now: Timestamp) -> bool {
+    let unready =
+        conditions::get(&status.conditions, ConditionType::Ready).filter(|it| it.status != "True");
+    unready.is_some_and(|it| it.last_transition_time.0 + SignedDuration::from_mins(5) <= now)
+}
+
 /// Whether the store has already judged this spec.
 fn has_verdict(status: &TaskStoreNamespaceStatus, generation: Option<i64>) -> bool {
     let ready = conditions::get(&status.conditions, ConditionType::Ready);
@@ -76,7 +86,10 @@ fn has_verdict(status: &TaskStoreNamespaceStatus, generation: Option<i64>) -> bo
 fn summary(errors: &[ItemError]) -> String {
     let first = errors
         .first()
-        .map(|it| format!("{} {}: {}", it.kind, it.name, it.message));
+        .map(|it| match format!("{} {}", it.kind, it.name) {
+            item if it.message.starts_with(&format!("{item} ")) => it.message.clone(),
+            item => format!("{item}: {}", it.message),
+        });
     match (first.unwrap_or_default(), errors.len().saturating_sub(1)) {
         (first, 0) => first,
         (first, more) => format!("{first} (and {more} more: see status.errors)"),

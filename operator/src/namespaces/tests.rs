@@ -199,3 +199,22 @@ fn the_message_counts_all_errors() {
         "queue q: no (and 51 more: see status.errors)"
     );
 }
+
+#[test]
+fn a_missing_grant_stalls_after_five_minutes() {
+    let mut status = Status::default();
+    for (second, is_stalled) in [(0, false), (299, false), (300, true), (400, true)] {
+        let state = State::Waiting(Reason::NotGranted, String::new());
+        report(
+            &mut status,
+            state,
+            None,
+            None,
+            Timestamp::from_second(second).unwrap(),
+        );
+        assert_eq!(
+            status.conditions.iter().any(|it| it.type_ == "Stalled"),
+            is_stalled
+        );
+    }
+}

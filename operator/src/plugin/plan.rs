@@ -63,6 +63,14 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
             text += &format!("  {summary}{unless}\n    safe: {safe}\n");
         }
     }
+    let conditions = &recorded(cluster).conditions;
+    if let Some(error) = message(
+        conditions,
+        ConditionType::Progressing,
+        Reason::WaitingForApiServer,
+    ) {
+        text += &format!("Its last attempt failed: {error}\n");
+    }
     if !plan.waiting.is_empty() {
         text.push_str("Waiting:\n");
         for waiting in &plan.waiting {

@@ -324,26 +324,31 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
 }
 
 fn in_progress(view: &View<'_>, job: &Job) -> Condition {
-    let (reason, how) = match job {
-        Job::Bootstrap(_) => (Reason::Bootstrapping, ""),
-        Job::Adopt(_) => (Reason::Adopting, ""),
-        Job::ScaleOut(_) => (Reason::ScalingOut, ""),
-        Job::ScaleIn(_) => (Reason::ScalingIn, ""),
-        Job::Replace(..) => (Reason::Replacing, "replacing"),
-        Job::Rollout(_) => (Reason::RollingOut, ""),
-        Job::Recover(_) | Job::RecoverClaims(_) => (Reason::Recovering, "from the volume of"),
-        Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "replacing"),
+    let (reason, what) = match job {
+        Job::Bootstrap(_) => (Reason::Bootstrapping, "creating the store"),
+        Job::Adopt(_) => (Reason::Adopting, "adopting existing volumes"),
+        Job::ScaleOut(_) => (Reason::ScalingOut, "adding members"),
+        Job::ScaleIn(_) => (Reason::ScalingIn, "removing members"),
+        Job::Replace(old, _) => (
+            Reason::Replacing,
+            &*format!("replacing {}", view.names.of(*old)),
+        ),
+        Job::Rollout(_) => (Reason::RollingOut, "updating members"),
+        Job::Recover(_) | Job::RecoverClaims(_) => {
+            (Reason::Recovering, "recovering from a surviving volume")
+        }
+        Job::Restore(_) | Job::RestoreInPlace(_) => {
+            (Reason::Restoring, "restoring from the bucket")
+        }
     };
-    let job = job.fields();
-    let earlier = job
-        .replaces
-        .map(|it| format!(" {how} {}", view.names.of(it)));
-    let (step, members, earlier) = (
-        job.step,
-        view.names.list(&job.members),
-        earlier.unwrap_or_default(),
-    );
-    yes(reason, format!("{step:?}: {members}{earlier}"))
+    let FlatJob { step, members, .. } = job.fields();
+    yes(
+        reason,
+        match members.is_empty() {
+            true => format!("{what}, at step {step:?}"),
+            false => format!("{what}, at step {step:?} for {}", view.names.list(&members)),
+        },
+    )
 }
 
 /// Returns a note about an otherwise settled cluster.

@@ -35,11 +35,17 @@ pub fn next(
     gaps
 }
 
+/// A gap starts at the epoch if the bucket has nothing from before it.
+pub fn describe(gap: &LogGap) -> String {
+    match gap.from.0 == Timestamp::UNIX_EPOCH {
+        true => format!("before {}", rfc3339(gap.to.0)),
+        false => format!("between {} and {}", rfc3339(gap.from.0), rfc3339(gap.to.0)),
+    }
+}
+
 /// Returns the suffix for the BackupReady message. Empty without gaps.
 pub fn message(gaps: &[LogGap]) -> String {
-    let between =
-        |gap: &LogGap| format!("between {} and {}", rfc3339(gap.from.0), rfc3339(gap.to.0));
-    let all: Vec<String> = gaps.iter().map(between).collect();
+    let all: Vec<String> = gaps.iter().map(describe).collect();
     match all.is_empty() {
         true => String::new(),
         false => format!(
@@ -55,6 +61,14 @@ mod tests {
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).expect("a small number")
+    }
+
+    #[test]
+    fn a_gap_without_a_start_names_only_its_end() {
+        assert_eq!(
+            describe(&gaps(&[(0, 60)])[0]),
+            "before 1970-01-01T00:01:00Z"
+        );
     }
 
     fn gaps(all: &[(i64, i64)]) -> Vec<LogGap> {

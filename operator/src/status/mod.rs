@@ -8,7 +8,7 @@ mod capacity;
 mod conditions;
 mod debounce;
 mod degraded;
-mod gaps;
+pub mod gaps;
 mod members;
 mod notices;
 mod outage;

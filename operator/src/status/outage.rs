@@ -86,6 +86,15 @@ fn lost(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Option<Remedy> {
     }
     let mut message =
         "no voter has a usable volume; restore a backup with a TaskStoreRestore".to_owned();
+    if view
+        .cluster
+        .spec
+        .backup
+        .as_ref()
+        .is_some_and(|it| it.restores_when_recreated())
+    {
+        message += ", or delete this cluster and its PVCs and apply its manifest again";
+    }
     // A member reports a copy of its volume as damaged.
     let mut damaged = voters.clone();
     damaged.retain(|voter| observed.phase_of(*voter) == Some(Phase::Damaged));

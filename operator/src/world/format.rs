@@ -32,10 +32,13 @@ pub fn rfc3339(at: Timestamp) -> String {
 
 pub fn predecessors(all: &[Predecessor]) -> String {
     let describe = |it: &Predecessor| {
-        let detail = it
-            .problem
-            .clone()
-            .unwrap_or_else(|| format!("last write at {}", rfc3339(it.last_write.0)));
+        let detail = it.problem.clone().unwrap_or_else(|| {
+            format!(
+                "last write at {}, {} log entries",
+                rfc3339(it.last_write.0),
+                it.last_index
+            )
+        });
         format!("{} ({detail})", it.cluster_id)
     };
     Vec::from_iter(all.iter().map(describe)).join(", ")

@@ -113,6 +113,8 @@ pub fn explain_alone(draft: &mut Draft<'_>) {
     if let Some(known) = &draft.plan.progress.membership
         && let [&only] = Vec::from_iter(&known.voters)[..]
         && !known.is_joint()
+        // These start their only voter themselves.
+        && !matches!(draft.job(), Some(Job::Restore(_) | Job::RestoreInPlace(_) | Job::Recover(_) | Job::RecoverClaims(_)))
     {
         draft.wait(Waiting::NothingToReplaceFrom(only));
     }
