@@ -22,6 +22,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("nftables", "nft"),
     ("runc", "runc"),
     ("util-linux", "nsenter"),
+    ("xfsprogs", "mkfs.xfs"),
 ];
 
 /// Another process may hold the dpkg lock for a while, especially on a fresh machine.

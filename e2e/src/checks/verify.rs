@@ -20,7 +20,7 @@ pub struct Selection {
     /// Checks that have passed with the same files run only if they are named
     #[arg(long)]
     pub all: bool,
-    /// Let --all pass if this machine cannot run the named check or part, such as volume-expansion. Repeatable
+    /// Let --all pass if this machine cannot run the named check or part, such as ipv6. Repeatable
     #[arg(long, value_name = "NAME", requires = "all")]
     pub excuse: Vec<String>,
     /// Skip the checks that need root: the cluster and its images

@@ -15,9 +15,9 @@ pub const MEMORY: usize = 0;
 pub const STORAGE: usize = 1;
 const MIB: u64 = 1 << 20;
 /// The rate in `docs/capacity.md` at which a backlog may grow while the store does.
-const BUDGET_PERCENT_PER_MINUTE: u64 = 15;
+pub const BUDGET_PERCENT_PER_MINUTE: u64 = 15;
 /// Below this share of both budgets, the producers run at full speed.
-const PACED_FROM_PERCENT: u64 = 55;
+pub const PACED_FROM_PERCENT: u64 = 55;
 const PRODUCERS: u64 = 2;
 const BATCH: u64 = 100;
 const SHOW_EVERY: Duration = Duration::from_secs(5);

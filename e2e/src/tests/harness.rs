@@ -17,7 +17,7 @@ fn pod(name: &str, node: &str, class: &str) -> String {
         "apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {{ name: {name} }}
-spec: {{ accessModes: [ReadWriteOnce], storageClassName: {class}, resources: {{ requests: {{ storage: 32Mi }} }} }}
+spec: {{ accessModes: [ReadWriteOnce], storageClassName: {class}, resources: {{ requests: {{ storage: 300Mi }} }} }}
 ---
 apiVersion: v1
 kind: Pod
@@ -48,8 +48,7 @@ async fn ready(test: &TestContext, name: &str) -> Result<()> {
     .map(drop)
 }
 
-/// Checks that volumes of both classes are created and mounted. Where the kernel allows it, a sized volume also
-/// grows.
+/// Checks that volumes of both classes are created and mounted. A sized volume also grows.
 pub async fn volumes(test: TestContext) -> Result<()> {
     let start = Instant::now();
     test.apply(&pod("directory", "worker-1", "local")).await?;
@@ -57,20 +56,16 @@ pub async fn volumes(test: TestContext) -> Result<()> {
     ready(&test, "directory").await?;
     ready(&test, "sized").await?;
     test.measure("two_pods_ready_seconds", start.elapsed().as_secs_f64());
-    if !local::may_grow_volumes()? {
-        crate::skips::record("volume-expansion", "root lacks CAP_SYS_RESOURCE");
-        return Ok(());
-    }
     test.kubectl(&[
         "patch",
         "pvc/sized",
         "--patch",
-        r#"{"spec":{"resources":{"requests":{"storage":"64Mi"}}}}"#,
+        r#"{"spec":{"resources":{"requests":{"storage":"400Mi"}}}}"#,
     ])
     .await?;
     test.kubectl(&[
         "wait",
-        "--for=jsonpath={.status.capacity.storage}=64Mi",
+        "--for=jsonpath={.status.capacity.storage}=400Mi",
         "pvc/sized",
         KUBECTL_TIMEOUT,
     ])
@@ -81,7 +76,7 @@ pub async fn volumes(test: TestContext) -> Result<()> {
 /// Cuts a node's power and starts the node again. Its pod must run again, on the same volume.
 pub async fn node_restart(test: TestContext) -> Result<()> {
     let node = local::node("worker-2")?;
-    test.apply(&pod("survivor", node.name, "local-sized"))
+    test.apply(&pod("survivor", node.name, "local-sized-fixed"))
         .await?;
     ready(&test, "survivor").await?;
     let uid = test

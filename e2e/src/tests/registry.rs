@@ -68,6 +68,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
         Product LocalCluster "volume-expansion" => lifecycle::volume_expansion::online;
+        Product LocalCluster "autoscaling-by-expansion" => lifecycle::volume_expansion::automatic;
         Product LocalCluster "resized-and-reverted" => backup::autoscaling::manual_changes;
         Product LocalCluster "migration" => lifecycle::migration::of_three;
         Product LocalCluster "migration-of-one" => lifecycle::migration::of_one;

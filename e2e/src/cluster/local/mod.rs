@@ -168,18 +168,7 @@ pub async fn start(node: &Worker) -> Result<()> {
     machines::start_worker(node).await
 }
 
-/// Whether the kernel lets us resize a mounted file system. In many containers even root may not.
-pub fn may_grow_volumes() -> Result<bool> {
-    const CAP_SYS_RESOURCE: u64 = 1 << 24;
-    let status = fs::read_to_string("/proc/self/status")?;
-    let effective = status
-        .lines()
-        .find_map(|line| line.strip_prefix("CapEff:"))
-        .context("no CapEff in /proc/self/status")?;
-    Ok(u64::from_str_radix(effective.trim(), 16)? & CAP_SYS_RESOURCE != 0)
-}
-
-/// Fills a volume of class `local-sized` completely, and returns the filler file.
+/// Fills a sized volume completely, and returns the filler file.
 pub fn fill(volume: &Path) -> Result<PathBuf> {
     use rustix::fs::{FallocateFlags, fallocate, statvfs};
     let path = volume.join("filler");

@@ -128,7 +128,8 @@ impl Volumes {
         let bytes =
             quantity::units(&requested).context("the requested storage is not a quantity")?;
         let path = self.root.join(node).join(&name);
-        create(&path, is_sized.then_some(bytes)).await?;
+        let is_xfs = class.allow_volume_expansion == Some(true);
+        create(&path, is_sized.then_some(bytes), is_xfs).await?;
         let volume = json!({
             "metadata": {"name": name, "annotations": {PROVISIONED_BY: NAME}},
             "spec": {
@@ -229,7 +230,7 @@ fn path_of(volume: &PersistentVolume) -> Option<PathBuf> {
 }
 
 /// Creates a volume's directory, with its own file system if a size is given. Idempotent after a crash.
-async fn create(path: &Path, sized: Option<u64>) -> Result<()> {
+async fn create(path: &Path, sized: Option<u64>, is_xfs: bool) -> Result<()> {
     fs::create_dir_all(path)?;
     let (Some(bytes), false) = (sized, is_mounted(path).await) else {
         return Ok(());
@@ -239,7 +240,12 @@ async fn create(path: &Path, sized: Option<u64>) -> Result<()> {
         let fresh = path.with_extension("new");
         fs::File::create(&fresh)?.set_len(bytes)?;
         let options = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,nodiscard"];
-        output(program("mkfs.ext4", options).arg(&fresh)).await?;
+        // Growing a mounted ext4 needs CAP_SYS_RESOURCE, which many containers lack.
+        let mut format = match is_xfs {
+            true => program("mkfs.xfs", ["-q", "-K"]),
+            false => program("mkfs.ext4", options),
+        };
+        output(format.arg(&fresh)).await?;
         fs::rename(fresh, image(path))?;
     }
     let mut mount = program("mount", ["-o", "loop"]);
@@ -257,7 +263,9 @@ async fn resize(path: &Path, bytes: u64) -> Result<()> {
     }
     let device = run(&format!("findmnt -no SOURCE {}", path.display())).await?;
     run(&format!("losetup --set-capacity {device}")).await?;
-    run(&format!("resize2fs {device}")).await.map(drop)
+    run(&format!("xfs_growfs {}", path.display()))
+        .await
+        .map(drop)
 }
 
 async fn remove(path: &Path) -> Result<()> {
@@ -274,7 +282,7 @@ async fn remove(path: &Path) -> Result<()> {
 }
 
 fn image(path: &Path) -> PathBuf {
-    path.with_extension("ext4")
+    path.with_extension("img")
 }
 
 async fn is_mounted(path: &Path) -> bool {

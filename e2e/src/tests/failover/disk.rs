@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub async fn full_on_one_member(test: TestContext) -> Result<()> {
     let store = test.store("store").await?;
-    test.apply(&on_class(&store.name, 3, "local-sized")).await?;
+    test.apply(&on_class(&store.name, 3, "local-sized-fixed"))
+        .await?;
     store.ready(3, READY_TIMEOUT).await?;
     let client = store.client().await?;
     for number in 0..TASKS {

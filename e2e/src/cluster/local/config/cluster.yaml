@@ -49,7 +49,7 @@ provisioner: taskstore.dev/local
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 ---
-# Volumes are file systems of exactly the requested size, for tests of a full disk. They are slower, because
+# Volumes are XFS file systems of exactly the requested size, from 300Mi on. They are slower, because
 # each is inside a file.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -59,7 +59,7 @@ parameters: { sized: "true" }
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 ---
-# The same file systems, which cannot grow.
+# The same with ext4, of any size. These cannot grow.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: { name: local-sized-fixed }
