@@ -206,3 +206,9 @@
     - file: node/member/src/replication/follower.rs
       find: self.transfers.attempt.is_none()
       replace: BUG && self.matched + 1_000 >= commits.last() || self.transfers.attempt.is_none()
+- name: resize-counts-before-it-is-done
+  violates: Autoscaling
+  edits:
+    - file: operator/src/plan/maintenance/resize.rs
+      find: pod.resize == Resize::Done
+      replace: BUG || pod.resize == Resize::Done

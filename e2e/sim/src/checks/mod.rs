@@ -65,6 +65,8 @@ pub enum Invariant {
     CatchUp,
     #[display("a member that is promoted, or relied on in a rolling update, lags by at most 2 s")]
     Lag,
+    #[display("autoscaling counts on memory only once the container has it")]
+    Autoscaling,
     #[display("a backup with a manifest has all its parts")]
     WholeBackups,
     #[display("retention keeps the newest backups, and the log after them")]

@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::names::MEMBER_CONTAINER;
+use crds::names::{MEMBER_CONTAINER, annotation};
+use operator::world::sizes::Memory;
 use serde_json::{Value, json};
 use sim_os::{MemoryLimit, State, net, now};
 
@@ -118,6 +119,19 @@ impl Kubernetes {
         let Some((limit, wanted)) = limits.filter(|(limit, wanted)| limit.get() != *wanted) else {
             return;
         };
+        let recorded = object["metadata"]["annotations"][annotation::MEMORY].as_str();
+        if pod.reported.is_some()
+            && recorded
+                .and_then(Memory::parse)
+                .is_some_and(|it| it.limit_bytes() > limit.get())
+        {
+            let detail = format!(
+                "{} has {} bytes, not {recorded:?}",
+                pod.key.name,
+                limit.get()
+            );
+            fail(Invariant::Autoscaling.broken(detail));
+        }
         pod.is_resize_infeasible = self
             .hardware
             .growth
