@@ -379,6 +379,10 @@ spec:
       jsonPath: .status.summary.members
       name: Members
       type: string
+    - description: Use of the fuller budget, memory or storage
+      jsonPath: .status.summary.used
+      name: Used
+      type: string
     - description: Pod of the current leader
       jsonPath: .status.leader
       name: Leader
@@ -395,9 +399,28 @@ spec:
       jsonPath: .status.operation.kind
       name: Operation
       type: string
+    - description: Why the operator needs a person
+      jsonPath: .status.conditions[?(@.type=="Stalled")].reason
+      name: Stalled
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: The memory budget
+      jsonPath: .status.capacity.memory.budget
+      name: Memory
+      priority: 1
+      type: string
+    - description: The storage budget
+      jsonPath: .status.capacity.storage.budget
+      name: Storage
+      priority: 1
+      type: string
+    - description: The state of autoscaling
+      jsonPath: .status.conditions[?(@.type=="ScalingLimited")].reason
+      name: Scaling
+      priority: 1
+      type: string
     - description: Latest point in time that can be restored
       jsonPath: .status.backup.recoverableTo
       name: Recoverable
@@ -2793,6 +2816,46 @@ spec:
                 items:
                   description: Status of one member.
                   properties:
+                    catchUp:
+                      description: Progress of the member while it is `Lagging`.
+                      properties:
+                        percent:
+                          description: How much of that snapshot has arrived, in steps of ten percent.
+                          format: int32
+                          maximum: 255
+                          minimum: 0
+                          type: integer
+                        problem:
+                          description: Why snapshots keep failing.
+                          maxLength: 256
+                          type: string
+                        round:
+                          description: Number of snapshots that the member has needed since it fell behind.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        size:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          description: Size of the snapshot that is being sent, without the payloads that the member already has.
+                          maxLength: 64
+                          minimum: 0
+                          pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-int-or-string: true
+                        state:
+                          description: Whether the member is gaining on the leader.
+                          enum:
+                          - Progressing
+                          - Throttling
+                          - TooSlow
+                          - Blocked
+                          type: string
+                      required:
+                      - round
+                      - state
+                      type: object
                     health:
                       description: Health of the member, as reported by itself or by the leader.
                       enum:
@@ -3461,6 +3524,10 @@ spec:
                     description: Healthy voters out of all voters, such as `2/3`.
                     maxLength: 16
                     type: string
+                  used:
+                    description: How much of the fuller budget is in use, excluding history, such as `40%`.
+                    maxLength: 24
+                    type: string
                   version:
                     description: The members' version, or the range of versions, such as `0.1.0-0.2.0`.
                     maxLength: 130
@@ -3607,6 +3674,10 @@ spec:
       jsonPath: .spec.cluster.name
       name: Cluster
       type: string
+    - description: Its Kubernetes namespace, if that is another one
+      jsonPath: .spec.cluster.namespace
+      name: Cluster-Namespace
+      type: string
     - description: Whether there is nothing left to apply
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
@@ -3615,6 +3686,10 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Status
       type: string
+    - description: Whether the schedules are paused, because the grant was revoked
+      jsonPath: .status.revoked
+      name: Paused
+      type: boolean
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3702,7 +3777,7 @@ spec:
                       description: 'Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does. A number of bytes, or a size such as 200Mi.'
                       maxLength: 64
                       minimum: 1
-                      pattern: ^([1-9][0-9]{0,17}|[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)B?)$
+                      pattern: ^([1-9][0-9]{0,17}|([1-9][0-9]{0,5}([.][0-9]{1,3})?|0[.][1-9][0-9]{0,2})(Ki|Mi|Gi|Ti|k|M|G|T)B?)$
                       x-kubernetes-int-or-string: true
                     maxConcurrency:
                       description: 'Concurrency limit: the maximum number of running tasks, across all workers.'

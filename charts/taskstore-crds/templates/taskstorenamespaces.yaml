@@ -22,6 +22,10 @@ spec:
       jsonPath: .spec.cluster.name
       name: Cluster
       type: string
+    - description: Its Kubernetes namespace, if that is another one
+      jsonPath: .spec.cluster.namespace
+      name: Cluster-Namespace
+      type: string
     - description: Whether there is nothing left to apply
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
@@ -30,6 +34,10 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Status
       type: string
+    - description: Whether the schedules are paused, because the grant was revoked
+      jsonPath: .status.revoked
+      name: Paused
+      type: boolean
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -117,7 +125,7 @@ spec:
                       description: 'Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does. A number of bytes, or a size such as 200Mi.'
                       maxLength: 64
                       minimum: 1
-                      pattern: ^([1-9][0-9]{0,17}|[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)B?)$
+                      pattern: ^([1-9][0-9]{0,17}|([1-9][0-9]{0,5}([.][0-9]{1,3})?|0[.][1-9][0-9]{0,2})(Ki|Mi|Gi|Ti|k|M|G|T)B?)$
                       x-kubernetes-int-or-string: true
                     maxConcurrency:
                       description: 'Concurrency limit: the maximum number of running tasks, across all workers.'
