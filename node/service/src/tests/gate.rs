@@ -93,7 +93,8 @@ async fn a_watch_ends_when_the_clearance_expires() {
     assert_not_ready(cluster.call(1, watch()).await, "check the bucket");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// With a second thread, the write could commit during its first poll.
+#[tokio::test]
 async fn a_write_just_before_a_late_seal_is_not_acknowledged() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
