@@ -2,6 +2,7 @@
 
 mod buckets;
 
+use std::fs::canonicalize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use load::queue::Queue;
 use load::work::{Job, Pace, Work};
 use storage::version::feature_level_known;
 use taskstore_api::v1;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
@@ -87,7 +89,7 @@ impl Upgrade {
         step(cluster, &mut work).await;
         for index in 0..3 {
             cluster.snapshot(index).await.unwrap();
-            cluster.make_leader(index).await;
+            catch_up(cluster, &work, cluster.make_leader(index)).await;
             advance(cluster, &mut work, 30).await;
             // A leader serves reads from its own files.
             let client = cluster.client(&[index]);
@@ -122,7 +124,7 @@ impl Upgrade {
             assert!(cluster.exit(index, TIMEOUT).await.success());
             advance(cluster, work, missed).await;
             cluster.start_binary(index, binary);
-            cluster.until_ready(index).await;
+            catch_up(cluster, work, cluster.until_ready(index)).await;
         })
         .await;
     }
@@ -158,6 +160,24 @@ fn queues(cluster: &Cluster) -> Vec<Queue> {
         name: "mail".into(),
     };
     (0..3).map(queue).collect()
+}
+
+/// Waits for a member under load. A leader of an earlier release can leave it behind for as long as the load lasts, so
+/// only under such a leader do the producers pause after a while.
+async fn catch_up(cluster: &Cluster, work: &Work, caught_up: impl Future) {
+    let mut caught_up = std::pin::pin!(caught_up);
+    while timeout(Duration::from_secs(5), &mut caught_up)
+        .await
+        .is_err()
+    {
+        let leader = cluster.process(cluster.leader().await).unwrap().pid();
+        if canonicalize(format!("/proc/{leader}/exe")).unwrap() != canonicalize(TASKSTORE).unwrap()
+        {
+            let _paused = work.pause().await;
+            caught_up.await;
+            return;
+        }
+    }
 }
 
 async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
