@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::history::Injected;
-use crate::disk::{FIRST_STEPS, Trap, Volume};
+use crate::disk::{FIRST_STEPS, Hang, Trap, Volume};
 use crate::kubernetes::api::items;
 use crate::kubernetes::api::resource::{BACKUPS, PVCS};
 use crate::kubernetes::{Kubernetes, Node, Pod, api};
@@ -42,6 +42,7 @@ pub enum Fault {
     ResetConnections,
     DnsOutage,
     SlowDisk,
+    HungDisk,
     StalledSnapshots,
     DiskError,
     DiskFull,
@@ -260,6 +261,12 @@ impl Faults {
                 let delay = up_to_ms(pick(&[100, 1_000, 8_000]));
                 slow_down(&volumes, delay, lasting).await;
             }
+            Fault::HungDisk => {
+                let set = |hang| volumes.iter().for_each(|it| it.state().hang = hang);
+                set(Some(pick(Hang::value_variants())));
+                lasting.await;
+                set(None);
+            }
             Fault::StalledSnapshots => self.stall_snapshots(nodes, lasting).await,
             Fault::DiskFull => {
                 for volume in &volumes {
@@ -373,7 +380,7 @@ impl Faults {
         self.processes(nodes).into_iter().for_each(Process::kill);
     }
 
-    fn processes(&self, nodes: &[Rc<Node>]) -> Vec<Process> {
+    pub fn processes(&self, nodes: &[Rc<Node>]) -> Vec<Process> {
         self.of_pods(nodes, |pod| Some(pod.container.as_ref()?.process))
     }
 

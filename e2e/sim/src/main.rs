@@ -22,6 +22,8 @@ mod recreation;
 mod run;
 mod scenario;
 mod search;
+mod sick_member;
+mod steady_load;
 mod store;
 mod timeline;
 mod user;

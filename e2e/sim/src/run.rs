@@ -14,11 +14,10 @@ use sim_os::{Command, Machine, Process};
 use crate::checks::history::History;
 use crate::checks::{self, Invariant, Violation};
 use crate::timeline::{self, Milestone};
-use crate::{large_store, lock, scenario};
+use crate::{large_store, lock, scenario, sick_member};
 
 /// A run is stuck if simulated time stands still for this much CPU time, or for this much real time without any.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
-const LARGE_STORE_ONE_IN: u64 = 8;
 
 static HISTORY: LazyLock<Mutex<History>> = LazyLock::new(Mutex::default);
 static DIGESTS: Mutex<Vec<u64>> = Mutex::new(Vec::new());
@@ -58,8 +57,9 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
     sim_os::boot(seed, || {
         let main = move || async move {
             tokio::task::spawn_local(record_digests());
-            let result = match seed % LARGE_STORE_ONE_IN {
+            let result = match seed % 8 {
                 0 => large_store::run().await,
+                4 => sick_member::run(seed / 8).await,
                 _ => scenario::run().await,
             };
             match result {

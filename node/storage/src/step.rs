@@ -172,3 +172,12 @@ pub fn run_step<T>(
 ) -> std::io::Result<T> {
     operation()
 }
+
+/// Reads are no steps, but the simulator's disk can delay them.
+#[inline(always)]
+pub(crate) fn before_read() {
+    #[cfg(feature = "simulation")]
+    if let Some(disk) = host::provided::<simulated::Disk>() {
+        (disk.before_read)();
+    }
+}

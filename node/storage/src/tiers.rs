@@ -176,6 +176,7 @@ pub fn checked(wanted: &PayloadFacts, found: Option<Bytes>) -> io::Result<Bytes>
 impl Cold {
     /// Reads and checks a payload that is not in memory.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Bytes> {
+        crate::step::before_read();
         let Some(snapshot) = self.snapshot_of(wanted.seq) else {
             return checked(wanted, self.in_spills(|spill| spill.payload(wanted.seq))?);
         };

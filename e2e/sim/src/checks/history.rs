@@ -30,7 +30,7 @@ pub struct History {
     /// By incarnation and log index. The bucket keeps incarnations unique across all stores.
     entries: BTreeMap<(u16, u64), Entry>,
     /// By incarnation and term.
-    leaders: BTreeMap<(u16, u64), MemberId>,
+    pub leaders: BTreeMap<(u16, u64), MemberId>,
     /// The incarnations and terms of which an entry was applied.
     committed_terms: BTreeSet<(u16, u64)>,
     /// When each revision first existed on any member.

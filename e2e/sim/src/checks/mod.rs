@@ -65,6 +65,12 @@ pub enum Invariant {
     CatchUp,
     #[display("a member that is promoted, or relied on in a rolling update, lags by at most 2 s")]
     Lag,
+    #[display("one sick member pauses creates, claims and settles for at most 5 s")]
+    Failover,
+    #[display("a member that stays sick is named in status, and is replaced")]
+    Replacement,
+    #[display("if all disks are slow, the store serves, and keeps its members and its leader")]
+    SlowDisks,
     #[display("autoscaling counts on memory only once the container has it")]
     Autoscaling,
     #[display("a backup with a manifest has all its parts")]

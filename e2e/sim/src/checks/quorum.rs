@@ -16,13 +16,14 @@ const DETECTION: Duration = Duration::from_secs(10);
 /// Under these faults, a request of the operator can rest on what it knew much earlier.
 const OPERATOR_DELAYS: [Fault; 2] = [Fault::PauseOperator, Fault::SlowApiServer];
 /// These also hold up a request to the leader.
-const LEADER_DELAYS: [Fault; 6] = [
+const LEADER_DELAYS: [Fault; 7] = [
     Fault::Pause,
     Fault::Suspend,
     Fault::Partition,
     Fault::OneWayPartition,
     Fault::PartialPartition,
     Fault::SlowDisk,
+    Fault::HungDisk,
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -53,6 +53,9 @@ pub struct State {
     pub snapshots_received: u32,
     /// Added to each sync of the log or of a snapshot.
     pub delay: Duration,
+    /// Added to each read of a payload or of the log.
+    pub read_delay: Duration,
+    pub hang: Option<Hang>,
     /// No snapshot completes meanwhile, as if its low-priority thread were starved.
     pub stalls_snapshots: bool,
     /// While the disk is nearly full, the total size that the files may have.
@@ -60,10 +63,20 @@ pub struct State {
     pub trap: Option<Trap>,
     /// The member was killed at one of the `FIRST_STEPS`, and its node has yet to be powered off.
     pub is_losing_power: bool,
-    /// A step has failed since the member was started, so it may exit.
+    /// A step has failed or hung since the member was started, so it may exit.
     pub has_failed: bool,
     /// A bit was flipped, or a step failed with EIO.
     pub may_be_damaged: bool,
+}
+
+/// The calls that do not return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Hang {
+    Writes,
+    /// The log still works.
+    Spills,
+    Reads,
+    All,
 }
 
 /// Interrupts a future step.
@@ -96,9 +109,10 @@ impl Volume {
         // A killed process is never cleaned up, so it still holds its lock.
         let _ = fs::remove_file(self.root.join(storage::identity::LOCK));
         self.state().has_failed = false;
-        let [volume, measured, sized] = [(); 3].map(|()| self.clone());
+        let [volume, read, measured, sized] = [(); 4].map(|()| self.clone());
         Disk {
             run: Arc::new(move |step, operation, run| volume.run(step, operation, run)),
+            before_read: Arc::new(move || read.wait_for_read()),
             free_bytes: Arc::new(move || measured.free_bytes()),
             volume_bytes: Arc::new(move || sized.size_bytes.load(Ordering::Relaxed)),
         }
@@ -171,8 +185,11 @@ impl Volume {
                 self.wait_for_sync(operation.path())
             }
             Step::SnapshotSync => {
-                self.wait_while_snapshots_stall();
+                self.wait_while(|state| state.stalls_snapshots);
                 self.wait_for_sync(operation.path());
+            }
+            Step::PayloadsWrite if operation.path().iter().any(|it| it == SCRATCH) => {
+                self.hang_in(&[Hang::Spills, Hang::Writes])
             }
             _ => {}
         }
@@ -191,6 +208,7 @@ impl Volume {
     }
 
     fn wait_for_sync(&self, path: &Path) {
+        self.hang_in(&[Hang::Writes]);
         let healthy = Duration::from_millis(fastrand::u64(1..=self.speed.sync_ms_max));
         let mut state = self.state();
         let bytes = state.unsynced_bytes.remove(path).unwrap_or(0);
@@ -201,10 +219,28 @@ impl Volume {
         stall(delay);
     }
 
-    fn wait_while_snapshots_stall(&self) {
+    fn wait_for_read(&self) {
+        self.hang_in(&[Hang::Reads]);
+        let delay = self.state().read_delay;
+        if !delay.is_zero() {
+            stall(delay);
+        }
+    }
+
+    fn hang_in(&self, kinds: &[Hang]) {
+        self.wait_while(|state| {
+            let hangs = state
+                .hang
+                .is_some_and(|it| it == Hang::All || kinds.contains(&it));
+            state.has_failed |= hangs;
+            hangs
+        });
+    }
+
+    fn wait_while(&self, holds: impl Fn(&mut State) -> bool) {
         // No time passes for a thread that is being joined.
         let mut checked_at = None;
-        while self.state().stalls_snapshots && checked_at.replace(now()) != Some(now()) {
+        while holds(&mut self.state()) && checked_at.replace(now()) != Some(now()) {
             stall(STALL_CHECK_INTERVAL);
         }
     }

@@ -37,6 +37,8 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Hardware {
     disk: Speed,
     has_little_memory: bool,
+    /// The limit otherwise. 0 means none.
+    memory_bytes: u64,
     has_small_volumes: bool,
     /// Set if the stores use autoscaling. Pods and volumes then have the sizes that they ask for.
     pub growth: Option<Growth>,
@@ -68,6 +70,7 @@ impl Hardware {
                 bytes_per_second: None,
             },
             has_little_memory: fastrand::u8(..5) == 0,
+            memory_bytes: 0,
             has_small_volumes: fastrand::u8(..5) == 0,
             growth: (fastrand::u8(..4) == 0).then(|| Growth {
                 resize: pick(&[
@@ -82,20 +85,21 @@ impl Hardware {
     }
 
     /// Machines with enough memory and storage for any load.
-    pub fn large(disk: Speed) -> Hardware {
+    pub fn large(disk: Speed, memory_bytes: u64) -> Hardware {
         Hardware {
             disk,
             has_little_memory: false,
+            memory_bytes,
             has_small_volumes: false,
             growth: None,
         }
     }
 
-    /// Differs at each start of a member. The small limits give budgets of 28 to 114 KiB, and 0 means no limit.
+    /// Differs at each start of a member. The small limits give budgets of 28 to 114 KiB.
     fn memory_limit_bytes(self) -> u64 {
         match self.has_little_memory {
             true => fastrand::u64(16 << 20..64 << 20),
-            false => 0,
+            false => self.memory_bytes,
         }
     }
 

@@ -19,6 +19,7 @@ pub fn read_plan<D: Disk>(
     plan: ReadPlan,
     bytes_max: usize,
 ) -> Result<Vec<Entry>, LogError> {
+    crate::step::before_read();
     let mut bytes_left = bytes_max;
     let mut entries: Vec<Entry> = Vec::new();
     for (position, range) in plan.spans {

@@ -13,6 +13,7 @@ type RunStep = dyn Fn(Step, FileOp<'_>, Operation<'_>) -> io::Result<()> + Send 
 pub struct Disk {
     /// Runs the operation once, or fails without running it.
     pub run: Arc<RunStep>,
+    pub before_read: Arc<dyn Fn() + Send + Sync>,
     pub free_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
     pub volume_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
