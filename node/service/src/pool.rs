@@ -8,9 +8,12 @@
 //! | Everything else | 10/16 for the class, 15/16 of the pool | 11/16 and 15/16 |
 //!
 //! So producers leave room for workers. One client gets seven eighths of what the others leave below a mark.
+//!
+//! Under overload, smaller requests take freed memory before a large one fits. So a large request may exceed its marks
+//! while no other of about its size is in flight. Such loans hold at most 3/16 of the pool.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
 
@@ -40,6 +43,10 @@ pub struct Pool {
     total: Usage,
     /// The part of the total that was reserved with [`Priority::Worker`].
     workers: Usage,
+    /// The part that was lent. It counts against neither class.
+    loans: Usage,
+    /// The number of large permits with [`Priority::Normal`], by the binary logarithm of their size.
+    by_size: [AtomicUsize; usize::BITS as usize],
     /// The transactions that wait on the leader for other members count as one client.
     pub(crate) forwarded_waits: Arc<Usage>,
 }
@@ -55,6 +62,9 @@ pub struct Permit {
     client: Option<Arc<Usage>>,
     bytes: isize,
     worker_bytes: isize,
+    lent_bytes: isize,
+    /// Its index in `by_size`.
+    size: Option<u8>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -77,6 +87,8 @@ impl Pool {
             bytes_max,
             total: Usage::default(),
             workers: Usage::default(),
+            loans: Usage::default(),
+            by_size: std::array::from_fn(|_| AtomicUsize::new(0)),
             forwarded_waits: Arc::default(),
         })
     }
@@ -97,6 +109,8 @@ impl Pool {
             client: client.cloned(),
             bytes: 0,
             worker_bytes: 0,
+            lent_bytes: 0,
+            size: None,
         }
     }
 
@@ -129,7 +143,8 @@ impl Pool {
         match priority {
             Priority::Worker => is_below(total, 15 + is_small),
             Priority::Normal => {
-                is_below(total - self.workers.0.load(Relaxed), 10 + is_small) && is_below(total, 15)
+                let others = self.workers.0.load(Relaxed) + self.loans.0.load(Relaxed);
+                is_below(total - others, 10 + is_small) && is_below(total, 15)
             }
         }
     }
@@ -146,7 +161,12 @@ impl Permit {
             return Ok(());
         }
         let usage = self.add(more);
-        if self.pool.admits(bytes, priority, usage) {
+        let is_large = priority == Priority::Normal && bytes > SMALL_RESERVATION_BYTES;
+        let size = is_large.then(|| bytes.ilog2() as u8);
+        if self.pool.admits(bytes, priority, usage)
+            || size.is_some_and(|size| self.borrow(more, size))
+        {
+            self.set_size(size);
             if priority == Priority::Worker {
                 self.worker_bytes += more;
                 self.pool.workers.0.fetch_add(more, Relaxed);
@@ -155,6 +175,33 @@ impl Permit {
         }
         self.add(-more);
         Err(Exhausted { bytes_max })
+    }
+
+    /// Tries to turn the last `more` bytes into a loan.
+    #[cold]
+    fn borrow(&mut self, more: isize, size: u8) -> bool {
+        let (pool, sixteenth) = (&self.pool, self.pool.bytes_max as isize / 16);
+        let within_limit = |lent| Some(lent + more).filter(|lent| *lent <= 3 * sixteenth);
+        let is_lent = pool.by_size[usize::from(size)].load(Relaxed)
+            == usize::from(self.size == Some(size))
+            && pool.total.0.load(Relaxed) <= 14 * sixteenth
+            && pool
+                .loans
+                .0
+                .fetch_update(Relaxed, Relaxed, within_limit)
+                .is_ok();
+        self.lent_bytes += if is_lent { more } else { 0 };
+        is_lent
+    }
+
+    #[inline]
+    fn set_size(&mut self, size: Option<u8>) {
+        if let Some(size) = size {
+            self.pool.by_size[usize::from(size)].fetch_add(1, Relaxed);
+        }
+        if let Some(old) = std::mem::replace(&mut self.size, size) {
+            self.pool.by_size[usize::from(old)].fetch_sub(1, Relaxed);
+        }
     }
 
     /// Counts memory that cannot be rejected.
@@ -176,6 +223,7 @@ impl Permit {
     pub fn merge(&mut self, other: &mut Permit) {
         self.bytes += std::mem::take(&mut other.bytes);
         self.worker_bytes += std::mem::take(&mut other.worker_bytes);
+        self.lent_bytes += std::mem::take(&mut other.lent_bytes);
     }
 
     /// Returns bytes that hold this permit until their last clone is dropped.
@@ -204,6 +252,10 @@ impl Drop for Permit {
         if self.worker_bytes != 0 {
             self.pool.workers.0.fetch_sub(self.worker_bytes, Relaxed);
         }
+        if self.lent_bytes != 0 {
+            self.pool.loans.0.fetch_sub(self.lent_bytes, Relaxed);
+        }
+        self.set_size(None);
     }
 }
 
@@ -249,6 +301,22 @@ mod tests {
         }
         drop(held);
         assert_eq!(pool.used_bytes(), 0);
+    }
+
+    #[test]
+    fn a_flood_of_smaller_requests_does_not_starve_a_large_one() {
+        for flood_bytes in [CALL_BYTES, MIB / 4, MIB] {
+            let pool = Pool::new(64 * MIB);
+            let mut flood = fill(&pool, None, flood_bytes, Priority::Normal);
+            for _ in 0..3 {
+                let large = fill(&pool, None, 6 * MIB, Priority::Normal);
+                assert_eq!(large.len(), 1, "beside requests of {flood_bytes} bytes");
+                flood.pop();
+                flood.push(pool.reserve(None, flood_bytes, Priority::Normal).unwrap());
+                assert!(pool.reserve(None, 8 * MIB, Priority::Normal).is_err());
+                assert!(pool.reserve(None, 8 * MIB, Priority::Worker).is_ok());
+            }
+        }
     }
 
     #[test]

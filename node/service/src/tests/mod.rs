@@ -636,6 +636,8 @@ async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_lar
         std::iter::from_fn(|| pool.reserve(None, 70_000, priority).ok()).collect::<Vec<_>>()
     };
     let is_overloaded = |result: CallResult| matches!(result, Err(Error::Overloaded { .. }));
+    // Otherwise the create would be the only one of its size, and get a loan.
+    let _alike = pool.reserve(None, 400_000, Priority::Normal);
     let _producers = fill(Priority::Normal);
     assert!(is_overloaded(cluster.call(follower, large("c")).await));
     let workers = fill(Priority::Worker);
