@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use self::pipeline::Pipeline;
 use crate::clock::Clock;
@@ -129,6 +130,7 @@ async fn run(
     metrics: Arc<Metrics>,
 ) {
     let mut overflow: Option<Proposal> = None;
+    let mut newest_at = Instant::now();
     loop {
         let first = match overflow.take() {
             Some(proposal) => proposal,
@@ -137,7 +139,7 @@ async fn run(
                 None => return,
             },
         };
-        let has_slot = wait_for_pipeline(&pipeline, &waiting, &consensus).await;
+        let has_slot = wait_for_pipeline(&pipeline, newest_at, &waiting, &consensus).await;
         // Callers of the previous entry are about to send their next commands.
         tokio::task::yield_now().await;
         let mut batch = Vec::with_capacity(ENTRY_COMMANDS_MAX.min(1 + waiting.len()));
@@ -155,6 +157,7 @@ async fn run(
             continue;
         };
         let flight = pipeline.begin(commands.len(), bytes);
+        newest_at = flight.began;
         metrics.entry_commands.observe(commands.len() as f64);
         let entry = Entry::assemble(stamp.lease_time_ms, stamp.wall_time_ms, &commands);
         let proposed = consensus
@@ -186,12 +189,19 @@ async fn run(
 /// retried on another leader.
 async fn wait_for_pipeline(
     pipeline: &Pipeline,
+    newest_at: Instant,
     waiting: &mpsc::Receiver<Proposal>,
     consensus: &Consensus,
 ) -> bool {
     // The caller has already taken one command from the queue.
     while !pipeline.may_start(|| waiting.len() + 1) {
-        let changed = tokio::time::timeout(QUORUM_TIMEOUT, pipeline.changed()).await;
+        if let Some(spacing) = pipeline.spacing().filter(|it| *it < QUORUM_TIMEOUT) {
+            match timeout_at(newest_at + spacing, pipeline.changed()).await {
+                Ok(()) => continue,
+                Err(_) => break,
+            }
+        }
+        let changed = timeout(QUORUM_TIMEOUT, pipeline.changed()).await;
         if changed.is_err() && consensus.has_lost_quorum(QUORUM_TIMEOUT) {
             return false;
         }

@@ -1,13 +1,16 @@
-//! Limits and counts the bytes that a proxy forwards to one member.
+//! Limits, delays and counts the bytes that a proxy forwards to one member.
 
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 const BUFFER_BYTES: usize = 128 << 10;
+/// Bounds the reads that are in flight on a link with a delay.
+const DELAYED_READS_MAX: usize = 256;
 /// How far the link may run ahead of its limit. Timers are too coarse to wait for every buffer.
 const BURST: Duration = Duration::from_millis(10);
 
@@ -19,11 +22,17 @@ struct State {
     bytes_per_second: Option<u64>,
     busy_until: Option<Instant>,
     carried_bytes: u64,
+    delay: Duration,
 }
 
 impl Link {
     pub fn limit(&self, bytes_per_second: Option<u64>) {
         self.state().bytes_per_second = bytes_per_second;
+    }
+
+    /// Applies to later connections.
+    pub fn delay(&self, delay: Duration) {
+        self.state().delay = delay;
     }
 
     pub fn carried_bytes(&self) -> u64 {
@@ -35,14 +44,34 @@ impl Link {
         mut from: impl AsyncRead + Unpin,
         mut to: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
-        let mut buffer = vec![0; BUFFER_BYTES];
-        while let bytes @ 1.. = from.read(&mut buffer).await? {
-            if let Some(due) = self.charge(bytes) {
-                sleep_until(due).await;
+        let delay = self.state().delay;
+        let (sender, mut in_flight) = mpsc::channel(if delay.is_zero() {
+            1
+        } else {
+            DELAYED_READS_MAX
+        });
+        let read = async move {
+            let mut buffer = vec![0; BUFFER_BYTES];
+            while let bytes @ 1.. = from.read(&mut buffer).await? {
+                if let Some(due) = self.charge(bytes) {
+                    sleep_until(due).await;
+                }
+                let _ = sender
+                    .send((Instant::now() + delay, buffer[..bytes].to_vec()))
+                    .await;
             }
-            to.write_all(&buffer[..bytes]).await?;
-        }
-        to.shutdown().await
+            Ok(())
+        };
+        let write = async {
+            while let Some((due, bytes)) = in_flight.recv().await {
+                if !delay.is_zero() {
+                    sleep_until(due).await;
+                }
+                to.write_all(&bytes).await?;
+            }
+            to.shutdown().await
+        };
+        tokio::try_join!(read, write).map(drop)
     }
 
     fn charge(&self, bytes: usize) -> Option<Instant> {

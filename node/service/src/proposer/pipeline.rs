@@ -1,14 +1,20 @@
 //! Pipelining: tracks the entries in flight and decides when another may be proposed.
 //!
 //! The leader can assemble the next entry while one is being flushed and replicated. But every entry costs each member
-//! an fsync, so a small batch waits until the pipeline is empty.
+//! an fsync, so a small batch waits until the pipeline is empty. If commits are slow, as between zones, that would cost
+//! a few writers two round trips each. So their entries are spread evenly over one.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use limits::{ENTRIES_IN_FLIGHT_MAX, PIPELINED_COMMANDS_MIN};
+
+/// Timers have millisecond resolution.
+const SPACING_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 pub struct Pipeline {
@@ -19,6 +25,8 @@ pub struct Pipeline {
     newest: AtomicUsize,
     /// The number of waiting commands at which the next entry may start.
     batch_threshold: AtomicUsize,
+    /// How long the last entry was in flight.
+    commit_micros: AtomicU64,
     changed: Notify,
 }
 
@@ -26,10 +34,14 @@ pub struct Pipeline {
 pub struct InFlightEntry {
     all: Arc<Pipeline>,
     bytes: usize,
+    pub began: Instant,
 }
 
 impl Drop for InFlightEntry {
     fn drop(&mut self) {
+        self.all
+            .commit_micros
+            .store(self.began.elapsed().as_micros() as u64, SeqCst);
         self.all.entries.fetch_sub(1, SeqCst);
         self.all.bytes.fetch_sub(self.bytes, SeqCst);
         self.all.changed.notify_one();
@@ -44,6 +56,7 @@ impl Pipeline {
         InFlightEntry {
             all: self.clone(),
             bytes,
+            began: Instant::now(),
         }
     }
 
@@ -61,6 +74,15 @@ impl Pipeline {
         self.batch_threshold.store(batch_threshold, SeqCst);
         // Count only after storing the threshold, because `notify_waiting` compares later commands with it.
         waiting() >= batch_threshold
+    }
+
+    /// How long after the newest entry a batch of any size may start. `None` if it must wait for `may_start`.
+    pub fn spacing(&self) -> Option<Duration> {
+        let spacing =
+            Duration::from_micros(self.commit_micros.load(SeqCst)) / ENTRIES_IN_FLIGHT_MAX as u32;
+        let has_few_writers = self.newest.load(SeqCst) < PIPELINED_COMMANDS_MIN;
+        let has_slot = self.entries.load(SeqCst) < ENTRIES_IN_FLIGHT_MAX;
+        (has_few_writers && has_slot && spacing >= SPACING_MIN).then_some(spacing)
     }
 
     /// Wakes the proposer if enough commands are waiting.
@@ -104,6 +126,24 @@ mod tests {
         assert!(!may_start(1));
         drop(first);
         assert!(may_start(1) && pipeline.is_empty() && pipeline.bytes() == 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_small_entries_with_slow_commits_are_spread_out() {
+        for (commit_ms, in_flight, spacing_ms) in [
+            (30, &[2][..], Some(10)),
+            (30, &[2, 1], Some(10)),
+            (30, &[2, 1, 1], None),
+            (30, &[8], None),
+            (2, &[2], None),
+        ] {
+            let pipeline = Arc::<Pipeline>::default();
+            let committed = pipeline.begin(1, 0);
+            tokio::time::advance(Duration::from_millis(commit_ms)).await;
+            drop(committed);
+            let _entries = Vec::from_iter(in_flight.iter().map(|it| pipeline.begin(*it, 0)));
+            assert_eq!(pipeline.spacing(), spacing_ms.map(Duration::from_millis));
+        }
     }
 
     #[tokio::test]
