@@ -119,8 +119,8 @@ func sendCreates(t *transport, queue string, batch []*pendingCreate) bool {
 	r := createBatchRequest(queue, readAll(batch, func(p **pendingCreate) v1.NewTask { return *(*p).task }))
 	var response v1.CreateBatchResponse
 	f := &failure{}
-	ctx, limit := context.Background(), min(attemptTimeout, t.timeout/4)
 	body, err := json.Marshal(r.body)
+	ctx, limit := context.Background(), min(r.attemptTimeout(body, attempts{}), t.timeout/4)
 	if err == nil && len(body) <= maxRequestBytes && t.lanes.calls.acquire(ctx, time.Now().Add(limit)) {
 		f = t.attempt(ctx, limit, r.method, r.path, body, &response)
 		t.lanes.calls.release()

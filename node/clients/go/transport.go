@@ -14,6 +14,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -28,6 +29,9 @@ const (
 	namespacesPath    = "/v1/namespaces"
 	// How long one attempt may take before failing over, in addition to its long-poll time.
 	attemptTimeout = 5 * time.Second
+	// The same for the first attempt at a small write. By then a frozen leader has a successor.
+	firstAttemptTimeout = 2 * time.Second
+	smallRequestBytes   = 64 << 10
 	// A call that is still failing after this long logs one warning.
 	warnAfter = time.Second
 	// The longest long poll. A longer wait takes several requests.
@@ -38,6 +42,9 @@ const (
 )
 
 var dialer = &net.Dialer{Timeout: attemptTimeout}
+
+// The calls that need only one commit. Bulk actions and searches can take seconds.
+var singleWrites = []string{"/tasks", ":batch", ":claim", ":extend", ":complete", ":fail", ":release", ":settle", ":write"}
 
 // A request is one call, to any member.
 type request struct {
@@ -195,7 +202,7 @@ func (t *transport) retry(
 			lane.release()
 			return false, err
 		}
-		limit := min(min(attemptTimeout, timeout/2)+wait, time.Until(deadline))
+		limit := min(min(r.attemptTimeout(body, history), timeout/2)+wait, time.Until(deadline))
 		f := t.attempt(ctx, limit, r.method, path, body, out)
 		lane.release()
 		if f == nil {
@@ -218,6 +225,15 @@ func (t *transport) retry(
 		sleep(ctx, pause)
 	}
 	return false, history.err(ctx.Err())
+}
+
+func (r *request) attemptTimeout(body []byte, history attempts) time.Duration {
+	matches := func(suffix string) bool { return strings.HasSuffix(r.path, suffix) }
+	first := history.last == nil && !history.inDoubt
+	if first && r.method == http.MethodPost && r.wait == 0 && len(body) < smallRequestBytes && slices.ContainsFunc(singleWrites, matches) {
+		return firstAttemptTimeout
+	}
+	return attemptTimeout
 }
 
 // attempt sends a request once. It returns nil on success.

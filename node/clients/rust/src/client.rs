@@ -35,6 +35,9 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 const WRITE_DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// Timeout of one attempt, after which the client fails over to another member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of the first attempt at a small write. By then a frozen leader has a successor.
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+const SMALL_REQUEST_BYTES: usize = 64 << 10;
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// An overloaded member still receives the requests that it rejects, so their backoff grows with their size.
@@ -284,6 +287,8 @@ impl TaskStoreClient {
         let mut backoff = Backoff::new(self.members.connections.len());
         let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
         let mut protocol_errors = 0;
+        let mut first_timeout =
+            (!wait.is_long_poll && is_small_write(request)).then_some(FIRST_ATTEMPT_TIMEOUT);
         loop {
             let (slot, poll_max) = match wait.is_long_poll {
                 false => (None, Duration::ZERO),
@@ -309,7 +314,7 @@ impl TaskStoreClient {
             let is_shortened = poll < wait_left;
             let shortened = is_shortened.then(|| Box::new(with_basic_view(request)));
             let remaining = deadline.saturating_duration_since(now);
-            let timeout = remaining.min(ATTEMPT_TIMEOUT + poll);
+            let timeout = remaining.min(first_timeout.take().unwrap_or(ATTEMPT_TIMEOUT) + poll);
             let sent = shortened.as_deref().unwrap_or(request);
             let response = connection.call(sent, timeout, self.token.read(), &members.view);
             let response = tokio::time::timeout(timeout, response).await;
@@ -414,6 +419,22 @@ impl Members {
             .current
             .compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
     }
+}
+
+/// Whether the store needs only one small commit. Bulk actions and searches can take seconds.
+fn is_small_write<Q: Method>(request: &Q) -> bool {
+    const PATHS: [&str; 9] = [
+        v1::CreateRequest::PATH,
+        v1::CreateBatchRequest::PATH,
+        v1::ClaimRequest::PATH,
+        v1::ExtendRequest::PATH,
+        v1::CompleteRequest::PATH,
+        v1::FailRequest::PATH,
+        v1::ReleaseRequest::PATH,
+        v1::SettleBatchRequest::PATH,
+        v1::WriteRequest::PATH,
+    ];
+    PATHS.contains(&Q::PATH) && request.encoded_len() < SMALL_REQUEST_BYTES
 }
 
 /// Frequent polls of a task must not each fetch its payload.

@@ -13,6 +13,11 @@ export const NAMESPACES_PATH = "/v1/namespaces";
 const INCARNATION_HEADER = "taskstore-incarnation";
 /** Timeout of one attempt before failing over. Capped at half of the deadline. */
 const ATTEMPT_MS = 5_000;
+/** The same for the first attempt at a small write. By then a frozen leader has a successor. */
+const FIRST_ATTEMPT_MS = 2_000;
+const SMALL_REQUEST_BYTES = 64 << 10;
+/** The calls that need only one commit. Bulk actions and searches can take seconds. */
+const SINGLE_WRITE = /(\/tasks|:(batch|claim|extend|complete|fail|release|settle|write))$/;
 /** The store closes the connection without a response if a request is larger. */
 const REQUEST_BYTES_MAX = 8 << 20;
 /** A request that is still failing after this long logs one warning. */
@@ -135,12 +140,14 @@ export class Transport {
       const waitLeftMs = Math.max(Math.round(wait.end - now), 0);
       const pollMs = Math.min(waitLeftMs, slot.pollMsMax);
       const isShortened = pollMs < waitLeftMs;
-      const timeoutMs = Math.max(Math.min(deadline - now, Math.min(ATTEMPT_MS, deadlineMs / 2) + pollMs), 1);
       let message, received;
       try {
         signal?.throwIfAborted();
         if (!endpoint) throw new Error("there are no endpoints");
         message = this.#encode(request, endpoint, pollMs, isShortened);
+        const isFirst = !lastError && !history.inDoubt;
+        const attemptMs = isFirst && isSmallWrite(request, message) ? FIRST_ATTEMPT_MS : ATTEMPT_MS;
+        const timeoutMs = Math.max(Math.min(deadline - now, Math.min(attemptMs, deadlineMs / 2) + pollMs), 1);
         received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, signal });
       } finally {
         slot.lane.release();
@@ -226,4 +233,8 @@ function encodeQuery(query: Query): string {
     value === undefined || value === "" ? [] : [`${name}=${encodeURIComponent(value)}`],
   );
   return pairs.length > 0 ? `?${pairs.join("&")}` : "";
+}
+
+function isSmallWrite({ method, path, waitMs }: Request, message: string | Buffer): boolean {
+  return method === "POST" && !waitMs && message.length < SMALL_REQUEST_BYTES && SINGLE_WRITE.test(path);
 }

@@ -38,6 +38,21 @@ SUCCESSFUL = range(200, 300)
 NOT_SERVING = frozenset({HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE})
 ATTEMPT_SECONDS = 5.0
 """Timeout of one attempt before failing over. Capped at half of the deadline."""
+FIRST_ATTEMPT_SECONDS = 2.0
+"""The same for the first attempt at a small write. By then a frozen leader has a successor."""
+SMALL_REQUEST_BYTES = 64 << 10
+SINGLE_WRITES = (
+    "/tasks",
+    ":batch",
+    ":claim",
+    ":extend",
+    ":complete",
+    ":fail",
+    ":release",
+    ":settle",
+    ":write",
+)
+"""The calls that need only one commit. Bulk actions and searches can take seconds."""
 REQUEST_BYTES_MAX = 8 << 20
 """The store closes the connection without a response if a request is larger."""
 BACKOFF_SECONDS_MIN = 0.02
@@ -71,6 +86,12 @@ class Request(NamedTuple):
         if self.path.endswith(":claim"):
             return CLAIMS
         return TRANSACTIONS if self.path.endswith(":write") else READS
+
+    def attempt_seconds(self, content: bytes | None, *, is_first: bool) -> float:
+        """Return the timeout of an attempt, without its long-poll time."""
+        is_small = content is not None and len(content) < SMALL_REQUEST_BYTES
+        is_quick = is_first and is_small and not self.wait and self.path.endswith(SINGLE_WRITES)
+        return FIRST_ATTEMPT_SECONDS if is_quick else ATTEMPT_SECONDS
 
     def encode(self, wait: float, *, is_shortened: bool = False) -> tuple[str, bytes | None]:
         """Return the path and body. A retry long-polls only for the remaining time."""
@@ -295,13 +316,13 @@ class Retrier:
             if poll_max is None:
                 last_error = last_error or error_for("QUOTA", "timed out waiting for a free connection")
                 raise _unknown_outcome(last_error) if may_have_applied else last_error
-            member = self._current
-            now = clock.monotonic()
+            member, now = self._current, clock.monotonic()
             wait = min(max(wait_end - now, 0.0), poll_max)
             is_shortened = poll_max < wait_end - now
-            timeout = min(max(deadline - now, 0.001), min(ATTEMPT_SECONDS, seconds / 2) + wait)
             url = self._urls[member]
             path, content = request.encode(wait, is_shortened=is_shortened)
+            limit = min(request.attempt_seconds(content, is_first=last_error is None), seconds / 2)
+            timeout = min(max(deadline - now, 0.001), limit + wait)
             try:
                 headers = {**self._headers(), **auth_header(self._token_file, url)}
             except StoreError as error:
