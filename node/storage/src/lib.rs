@@ -31,6 +31,7 @@ pub mod step;
 pub mod tiers;
 pub mod types;
 pub mod version;
+pub mod watchdog;
 
 /// The target of the trace event after each applied entry. With it, the states of members can be compared.
 pub const APPLIED: &str = "storage::applied";

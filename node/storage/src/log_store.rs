@@ -26,6 +26,7 @@ use super::log::segment::Segments;
 use super::log::writer::{OnDisk, Writer};
 use super::log::{FatalHook, LogError, LogHooks};
 use super::types::{Entry, LogId, TypeConfig, Vote};
+use super::watchdog::{Call, Watchdog};
 use limits::{
     APPEND_BYTES_MAX, BufferPlan, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS,
     LOG_QUIET_MS, PAYLOAD_FILE_BYTES,
@@ -156,7 +157,7 @@ impl<D: Disk> LogStore<D> {
         })
     }
 
-    /// Returns the log to start openraft with, which differs in two ways.
+    /// Returns the log to start openraft with, which differs in three ways.
     ///
     /// It hides the committed id. openraft applies all entries it knows to be committed before it votes or stops, which
     /// can block forever on a full disk. So it learns the commit index from the leader instead, and applies the entries
@@ -164,6 +165,8 @@ impl<D: Disk> LogStore<D> {
     ///
     /// It streams placeholders instead of entries, because openraft collects that stream in memory, even if it is the
     /// whole log. The state machine reads the entries itself.
+    ///
+    /// A purge of applied entries returns once it is queued, because the engine sends no heartbeats while it waits.
     pub(super) fn for_engine(self) -> LogStore<D> {
         LogStore {
             is_for_engine: true,
@@ -233,6 +236,10 @@ impl<D: Disk> LogStore<D> {
         &self.owner.budget
     }
 
+    pub fn watchdog(&self) -> &Arc<Watchdog> {
+        &self.owner.shared.watchdog
+    }
+
     async fn change(&self, make: impl FnOnce(&mut State, Done) -> Item) -> io::Result<()> {
         let on_disk = self.owner.shared.change(make)?;
         on_disk
@@ -249,7 +256,11 @@ impl<D: Disk> LogStore<D> {
                 return Ok(plan.recent);
             }
             let (start, segments) = (plan.start, self.owner.segments.clone());
-            let read = thread::spawn_blocking(move || read_plan(&segments, plan, bytes_max));
+            let watchdog = self.watchdog().clone();
+            let read = thread::spawn_blocking(move || {
+                let _timer = watchdog.time(Call::Read);
+                read_plan(&segments, plan, bytes_max)
+            });
             let error = match read.await.map_err(io::Error::other)? {
                 Ok(entries) => return Ok(entries),
                 Err(error) => invalid_data(error),
@@ -413,10 +424,14 @@ impl<D: Disk> RaftLogStorage<TypeConfig> for LogStore<D> {
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        self.change(move |state, done| {
+        let purge = move |state: &mut State, done| {
             state.purge(log_id);
             Item::Purge(log_id, done)
-        })
-        .await
+        };
+        // A purge beyond the log's end completes the install of a snapshot.
+        match self.is_for_engine && Some(log_id) <= self.last() {
+            true => self.owner.shared.change(purge).map(drop),
+            false => self.change(purge).await,
+        }
     }
 }

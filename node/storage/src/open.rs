@@ -50,10 +50,11 @@ pub async fn load<D: Disk>(
     let clear = started.clear_installing;
     let (dir, scratch) = (home.snapshots_directory(), home.scratch_directory());
     let (lineage, stamped) = (identity.lineage(), home.clone());
+    let watchdog = started.log.watchdog().clone();
     let store = blocking(move || {
         let snapshots = Snapshots::open(&dir, lineage, chosen.scanned)?;
         let mut scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
-        scratch.buffers = buffers;
+        (scratch.buffers, scratch.watchdog) = (buffers, watchdog);
         let store = SharedState::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
         if clear {
             store.snapshots().clear_installing()?;

@@ -21,6 +21,7 @@ use bytes::Bytes;
 use super::files::{corrupt, free_bytes, remove_tree_if_exists};
 use super::snapshot::NewFile;
 use super::step::Step;
+use super::watchdog::Watchdog;
 use limits::BufferPlan;
 
 /// Limit on garbage collection rounds per `put`, of up to 512 pages each. Memory still in use by a reader is left for
@@ -35,6 +36,8 @@ pub struct Scratch {
     spills: AtomicU64,
     /// Sets when payloads are spilled, and the size of the caches.
     pub buffers: BufferPlan,
+    /// Times spills and payload reads.
+    pub watchdog: Arc<Watchdog>,
 }
 
 impl Scratch {
@@ -46,6 +49,7 @@ impl Scratch {
             free_bytes_min,
             spills: AtomicU64::default(),
             buffers: BufferPlan::default(),
+            watchdog: Arc::default(),
         })
     }
 

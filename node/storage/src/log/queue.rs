@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use super::recovery::{Head, Recovered};
 use super::{Geometry, LogError};
 use crate::codec::{ENTRY_HEAD_BYTES, entry_parts};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::watchdog::Watchdog;
 
 const NO_PANIC: &str = "the log state lock is not poisoned";
 
@@ -164,6 +165,7 @@ pub struct Shared {
     state: Mutex<State>,
     work: Condvar,
     pub room: Notify,
+    pub watchdog: Arc<Watchdog>,
     ring_bytes_max: usize,
     quiet: Duration,
 }
@@ -196,6 +198,7 @@ impl Shared {
             state: Mutex::new(state),
             work: Condvar::default(),
             room: Notify::new(),
+            watchdog: Arc::default(),
             ring_bytes_max,
             quiet,
         }

@@ -23,6 +23,7 @@ use super::{Geometry, LogHooks};
 use crate::pacing;
 use crate::step::Step;
 use crate::types::{LogId, Vote};
+use crate::watchdog::{Call, SLOW_SYNC};
 use limits::FRAME_BYTES_MAX;
 
 const PAGE_SECTORS: usize = 8;
@@ -134,6 +135,8 @@ impl<D: Disk> Writer<D> {
     }
 
     fn write(&mut self, batch: &mut Batch) -> Result<(), Failure> {
+        let watchdog = self.shared.watchdog.clone();
+        let timer = watchdog.time(Call::LogSync);
         let is_carried = batch.is_carry();
         let sectors = sectors_for(HEADER_BYTES + batch.entry_bytes);
         if self.head.sector + sectors > self.segments.geometry().sectors() {
@@ -210,13 +213,17 @@ impl<D: Disk> Writer<D> {
         if let (Some(hook), Some(to)) = (&self.hooks.purged, batch.purge) {
             hook(to).map_err(|e| ("purge", e))?;
         }
+        drop(timer);
         self.shared.flushed(batch, position, &self.head, self.vote);
         self.last.send_replace(self.range.last);
         let used = used_percent(&self.head, self.segments.geometry());
         self.used_percent
             .send_if_modified(|before| std::mem::replace(before, used) != used);
         self.prepare_early();
-        if (is_carried && self.shared.is_idle()) || self.marked.elapsed() >= self.mark_every {
+        // On a slow disk, a mark would otherwise follow every frame and double its latency.
+        let mark_every = self.mark_every * if took < SLOW_SYNC { 1 } else { 10 };
+        if (is_carried && self.shared.is_idle()) || self.marked.elapsed() >= mark_every {
+            let _timer = watchdog.time(Call::LogSync);
             self.mark().map_err(|e| ("log mark", e))?;
         }
         Ok(())

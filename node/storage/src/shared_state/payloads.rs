@@ -7,6 +7,7 @@ use bytes::Bytes;
 use host::thread::spawn_blocking;
 
 use super::{Shared, SharedState};
+use crate::watchdog::Call;
 use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
@@ -46,8 +47,12 @@ impl SharedState {
         }
         // Boxed, because this future would otherwise be moved with that of every claim.
         Box::pin(async move {
+            let watchdog = self.shared.scratch.watchdog.clone();
             let read = self.shared.read_payloads(move || {
-                let read = |(index, payload)| Ok((index, cold.intact_payload(&payload)?));
+                let read = |(index, payload)| {
+                    let _timer = watchdog.time(Call::Read);
+                    Ok((index, cold.intact_payload(&payload)?))
+                };
                 wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
             });
             for (index, payload) in read.await? {

@@ -11,6 +11,7 @@ use super::payloads::HANG_TIMEOUT;
 use super::{Shared, SharedState};
 use crate::files::is_full;
 use crate::tiers::Cold;
+use crate::watchdog::Call;
 
 /// Retry interval while the disk is full.
 const SPACE_RETRY: Duration = Duration::from_secs(1);
@@ -86,6 +87,7 @@ impl Shared {
     }
 
     fn put(&self, payloads: &[(u64, Bytes)]) -> io::Result<Space> {
+        let _timer = self.scratch.watchdog.time(Call::Spill);
         let checked = self
             .snapshots
             .or_without_ballast(|| self.scratch.check_space());
