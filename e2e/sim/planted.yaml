@@ -212,3 +212,9 @@
     - file: operator/src/plan/maintenance/resize.rs
       find: pod.resize == Resize::Done
       replace: BUG || pod.resize == Resize::Done
+- name: stalled-leader-stays
+  violates: Failover
+  edits:
+    - file: node/app/src/background/stalled_leader.rs
+      find: if !successors.is_empty() &&
+      replace: if !BUG && !successors.is_empty() &&

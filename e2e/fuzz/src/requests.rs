@@ -93,6 +93,10 @@ impl Backend for Forwarder {
         None
     }
 
+    fn check_leader(&self, _: &Request) -> Result<(), Error> {
+        Ok(())
+    }
+
     fn facts(&self) -> Facts {
         Facts::SERVING
     }

@@ -34,7 +34,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::background::{
-    access, capacity, disk_usage, fence, lagging_leader, lost_log, reload, removal,
+    access, capacity, disk_usage, fence, lagging_leader, lost_log, reload, removal, stalled_leader,
 };
 use self::disk::Opened;
 use self::ports::Ports;
@@ -219,6 +219,7 @@ async fn run_lifecycle(
     let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
+    let stalled_leader = tokio::spawn(stalled_leader::run(running.clone()));
     let disk_usage = tokio::spawn(disk_usage::run(
         member.clone(),
         log.clone(),
@@ -247,6 +248,7 @@ async fn run_lifecycle(
     catch_up.abort();
     fence.abort();
     lagging_leader.abort();
+    stalled_leader.abort();
     if member.health.phase() != Phase::Removed {
         service.gate().stop();
         member.health.enter(Phase::Stopping);
@@ -337,7 +339,7 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
 async fn step_down(member: &Member, running: &Running, shutdown: &Shutdown) {
     let delay = Duration::from_millis(member.config.shutdown_delay_ms);
     let closes_at = Instant::now() + delay;
-    running.consensus.enable_elections(false);
+    running.consensus.liveness().set_eligible(false);
     let mut role = running.consensus.watch_role();
     loop {
         transfer_leadership(running).await;

@@ -66,6 +66,12 @@ impl Backend for Member {
         self.open.get()?.leader()
     }
 
+    fn check_leader(&self, request: &Request) -> Result<(), Error> {
+        self.open
+            .get()
+            .map_or(Ok(()), |it| it.check_leader(request))
+    }
+
     fn facts(&self) -> Facts {
         match self.running.get() {
             Some(running) => running.service.facts(),

@@ -67,6 +67,10 @@ impl Running {
         matches!(self.consensus.role(), Role::Leads { .. })
     }
 
+    pub fn is_disk_stalled(&self) -> bool {
+        self.consensus.liveness().disk().is_stalled()
+    }
+
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Error> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         self.service.propose(command, deadline).await
@@ -110,6 +114,16 @@ impl Running {
         to: Option<MemberId>,
         timeout: Duration,
     ) -> Result<MemberId, AdminError> {
+        self.transfer_among(to, |_| true, timeout).await
+    }
+
+    /// Like `transfer_leadership`, but only to a member that `may_lead`.
+    pub async fn transfer_among(
+        &self,
+        to: Option<MemberId>,
+        may_lead: impl Fn(MemberId) -> bool,
+        timeout: Duration,
+    ) -> Result<MemberId, AdminError> {
         let deadline = Instant::now() + SUCCESSOR_TIMEOUT;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
@@ -117,7 +131,11 @@ impl Running {
             let mut peers = self.replication.statuses(&self.consensus.metrics());
             peers.retain(|peer| to == Some(MemberId(peer.member_id)) || peer.ready);
             peers.retain(|peer| peer.health() == v1::PeerHealth::CaughtUp);
-            let heard = peers.iter().map(|peer| MemberId(peer.member_id)).collect();
+            let heard = peers
+                .iter()
+                .map(|peer| MemberId(peer.member_id))
+                .filter(|id| may_lead(*id))
+                .collect();
             match self.consensus.successor(to, &heard, at_least) {
                 Ok(successor) => break successor,
                 Err(NoSuccessor::NotYet(_)) if Instant::now() < deadline => {
@@ -145,6 +163,7 @@ impl Running {
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let raft = self.raft_status();
+        gauges.disk_stalled.set(u64::from(self.is_disk_stalled()));
         gauges.term.set(raft.term);
         gauges.leader.set(raft.leader_id);
         gauges.leads.set(u64::from(raft.leads));
@@ -204,9 +223,9 @@ impl Running {
         let last = self.log.last();
         let index = |log_id: &Option<LogId>| log_id.as_ref().map_or(0, |id| id.index());
         let heard = *self.heard_leader.borrow();
-        let leader = metrics
-            .current_leader
-            .filter(|leader| *leader == metrics.id || Some(*leader) == heard);
+        let leader = metrics.current_leader.filter(|leader| {
+            *leader == metrics.id && self.consensus.is_elected() || Some(*leader) == heard
+        });
         v1::RaftStatus {
             term: metrics.current_term,
             leader_id: leader.map_or(0, |id| id.0),

@@ -71,6 +71,9 @@ pub struct MemberStatus {
     /// The most data that a restore or a standby has to hold. Absent if the bucket does not say.
     #[prost(message, optional, tag = "21")]
     pub source_usage: ::core::option::Option<DataUsage>,
+    /// Set from when a log sync, a spill or a read has taken two seconds, until 30 seconds after it returns.
+    #[prost(bool, tag = "22")]
+    pub disk_stalled: bool,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -1625,7 +1628,7 @@ pub enum CatchUpState {
     Throttling = 2,
     /// The peer receives data, but cannot keep up with the writes.
     TooSlow = 3,
-    /// The peer has stored nothing for 30 seconds, or its snapshots keep failing.
+    /// The peer has stored nothing for 30 seconds, its disk is stalled, or its snapshots keep failing.
     Blocked = 4,
 }
 impl CatchUpState {

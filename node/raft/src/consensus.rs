@@ -5,7 +5,6 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Instant as _;
 use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -14,37 +13,25 @@ use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+use super::liveness::Liveness;
 use super::membership::{self, Change, ChangeError, Guard};
-use super::read;
-use super::view;
+pub use super::role::{Role, ServerMetrics};
+use super::transport::peers::Peers;
+use super::{read, role, view};
 use storage::log::budget::Budget;
+use storage::log::disk::Disk;
+use storage::log_store::LogStore;
 pub use storage::machine::Raft;
 use storage::types::{EntryBytes, LogId, MemberId, MemberName, Outcomes, TypeConfig};
 
 /// All of the engine's metrics. They change several times per entry.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
-/// The leader and the membership, which change only with an election or a new configuration.
-pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
 
 /// How long a founder waits for the configuration from another founder that was initialized first.
 const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the engine may take to register a new snapshot.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
-    /// This member is the leader and has applied the first entry of its term, so its state is current.
-    Leads { term: u64 },
-    /// Another member is the leader, or none is known.
-    Follows { leader: Option<MemberId> },
-}
-
-impl Role {
-    pub fn is_leader(&self) -> bool {
-        matches!(self, Role::Leads { .. })
-    }
-}
 
 /// Why a proposal has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,14 +73,29 @@ pub struct Consensus {
     raft: Raft,
     role: watch::Receiver<Role>,
     budget: Arc<Budget>,
+    liveness: Arc<Liveness>,
 }
 
 impl Consensus {
-    /// Wraps a running engine and tracks its role. `budget` belongs to the engine's log.
-    pub fn new(raft: Raft, budget: Arc<Budget>) -> Consensus {
+    /// Wraps an engine that runs on this log, and tracks its role.
+    pub fn new<D: Disk>(raft: Raft, log: &LogStore<D>, peers: &Arc<Peers>) -> Consensus {
         let (sender, role) = watch::channel(Role::Follows { leader: None });
-        tokio::spawn(follow_role(raft.clone(), sender));
-        Consensus { raft, role, budget }
+        tokio::spawn(role::follow(raft.clone(), peers.newest_leader(), sender));
+        Consensus {
+            liveness: Liveness::start(
+                raft.clone(),
+                peers.clone(),
+                log.watchdog().clone(),
+                role.clone(),
+            ),
+            budget: log.budget().clone(),
+            raft,
+            role,
+        }
+    }
+
+    pub fn liveness(&self) -> &Liveness {
+        &self.liveness
     }
 
     pub fn budget(&self) -> &Arc<Budget> {
@@ -116,22 +118,16 @@ impl Consensus {
     /// Whether this member is no longer the leader, or has other voters and no quorum has acknowledged it for
     /// `silence`.
     pub fn has_lost_quorum(&self, silence: Duration) -> bool {
-        let Ok(leader) = self.raft.as_leader() else {
-            return true;
-        };
-        // A single voter acknowledges itself only once, so the age of that acknowledgement is meaningless.
-        let leads_others = self.metrics().membership_config.voter_ids().count() > 1;
-        let acked = leader.last_quorum_acked();
-        leads_others && acked.is_some_and(|at| at.elapsed() > silence)
+        self.liveness.quorum_silence().is_none_or(|it| it > silence)
+    }
+
+    /// Whether this member is the leader, even if it does not serve yet.
+    pub fn is_elected(&self) -> bool {
+        self.raft.as_leader().is_ok() && !matches!(self.role(), Role::Follows { leader: Some(_) })
     }
 
     pub fn election_timeout_max(&self) -> Duration {
         Duration::from_millis(self.raft.config().election_timeout_max)
-    }
-
-    /// Sets whether this member starts elections. It grants votes either way.
-    pub fn enable_elections(&self, enabled: bool) {
-        self.raft.runtime_config().elect(enabled);
     }
 
     pub fn metrics(&self) -> RaftMetrics {
@@ -195,8 +191,8 @@ impl Consensus {
         let mut since: Option<Instant> = None;
         loop {
             let leads = server.current().state.is_leader();
-            let is_starting = !role.borrow_and_update().is_leader() && leads;
-            let lags = is_starting && has_local_backlog(&metrics.current());
+            let is_starting = *role.borrow_and_update() == Role::Follows { leader: None } && leads;
+            let lags = is_starting && has_unapplied_entries(&metrics.current());
             since = lags.then(|| since.unwrap_or_else(Instant::now));
             let changed = async {
                 tokio::select! {
@@ -267,16 +263,16 @@ impl Consensus {
             let metrics = metrics.borrow_watched();
             (metrics.id, metrics.current_term)
         };
-        if self.raft.trigger().transfer_leader(to).await.is_err() {
-            return false;
-        }
-        let mut role = self.watch_role();
-        let decided = role.wait_for(|role| match role {
-            Role::Leads { term: now } => *now > term,
-            Role::Follows { leader } => leader.is_some_and(|leader| leader != me),
-        });
-        let decided = tokio::time::timeout(limit, decided).await;
-        matches!(decided, Ok(Ok(role)) if !role.is_leader())
+        let transferred = async {
+            self.raft.trigger().transfer_leader(to).await.ok()?;
+            let mut role = self.watch_role();
+            let decided = role.wait_for(|role| match role {
+                Role::Leads { term: now } => *now > term,
+                Role::Follows { leader } => leader.is_some_and(|leader| leader != me),
+            });
+            Some(!decided.await.ok()?.is_leader())
+        };
+        tokio::time::timeout(limit, transferred).await == Ok(Some(true))
     }
 
     /// Sets the first configuration. Idempotent for the same voters, here or on another founder.
@@ -395,49 +391,8 @@ fn successor_of(
     }
 }
 
-/// Whether a leader has entries to flush, or committed entries to apply.
-fn has_local_backlog(metrics: &RaftMetrics) -> bool {
-    let replication = metrics.replication.as_ref();
-    let flushed = replication.and_then(|it| *it.get(&metrics.id)?);
-    flushed.map(|it| it.index) < metrics.last_log_index
-        || metrics.last_applied < metrics.local_committed
-}
-
-/// Publishes the engine's state as a `Role` until the engine stops.
-async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
-    let (mut server, mut progress) = (raft.server_metrics(), raft.data_metrics());
-    loop {
-        let leads = server.borrow_and_update().clone();
-        let applied = progress.borrow_and_update().last_applied;
-        let role = role_of(&leads, applied.as_ref());
-        sender.send_if_modified(|old| std::mem::replace(old, role) != role);
-        let changed = match (leads.state.is_leader(), role) {
-            // A new leader starts serving once its first entry is applied.
-            (true, Role::Follows { .. }) => tokio::select! {
-                changed = server.changed() => changed,
-                changed = progress.changed() => changed,
-            },
-            _ => server.changed().await,
-        };
-        if changed.is_err() {
-            sender.send_replace(Role::Follows { leader: None });
-            return;
-        }
-    }
-}
-
-fn role_of(server: &ServerMetrics, applied: Option<&LogId>) -> Role {
-    if !server.state.is_leader() {
-        let leader = server.current_leader;
-        return Role::Follows {
-            leader: leader.filter(|leader| *leader != server.id),
-        };
-    }
-    let term = server.vote.leader_id.term;
-    match applied.map(view::log_term) == Some(term) {
-        true => Role::Leads { term },
-        false => Role::Follows { leader: None },
-    }
+fn has_unapplied_entries(metrics: &RaftMetrics) -> bool {
+    metrics.last_applied < metrics.local_committed
 }
 
 #[cfg(test)]

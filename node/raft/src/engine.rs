@@ -42,16 +42,11 @@ pub async fn start<D: Disk>(
     let member = peers.member();
     let config = config::openraft(&member.cluster_id, timings)?;
     let network = NetworkFactory::new(peers.clone());
-    let budget = log.budget().clone();
     let (log, machine) = Machine::with_log(store, log);
-    let raft = Raft::new(member.member_id, config, network, log, machine).await?;
-    tokio::spawn(failover::watch(
-        raft.clone(),
-        peers.events(),
-        fenced.clone(),
-    ));
-    let consensus = Consensus::new(raft, budget);
-    consensus.enable_elections(!*fenced.borrow());
+    let raft = Raft::new(member.member_id, config, network, log.clone(), machine).await?;
+    tokio::spawn(failover::watch(raft.clone(), peers.events()));
+    let consensus = Consensus::new(raft, &log, peers);
+    consensus.liveness().set_eligible(!*fenced.borrow());
     tokio::spawn(keep_members(consensus.clone(), peers.clone()));
     Ok(consensus)
 }
@@ -92,9 +87,8 @@ pub fn serve_peers<F: Forwarded>(
     stop: CancellationToken,
 ) -> tokio::task::JoinHandle<()> {
     let raft = Arc::new(EngineHandler {
-        raft: consensus.raft().clone(),
+        consensus: consensus.clone(),
         sink: store,
-        budget: consensus.budget().clone(),
         report,
     });
     let server = PeerServer {

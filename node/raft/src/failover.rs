@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use super::consensus::{Raft, RaftMetrics};
 use super::transport::peers::PeerEvent;
@@ -20,22 +20,22 @@ use storage::types::MemberId;
 
 /// Voters campaign in turn, this far apart, to avoid a split vote.
 const RANK_DELAY: Duration = Duration::from_millis(50);
-/// A voter that has not yet noticed the failure rejects the request, so it is repeated.
-const ROUNDS: u32 = 3;
+/// A voter that has not yet noticed the failure rejects the request, and the vote may still split. So the request is
+/// repeated, after this delay or up to twice as long.
 const ROUND_DELAY: Duration = Duration::from_millis(150);
 
 /// Watches for dead leaders until the events end.
-pub async fn watch(raft: Raft, mut events: Receiver<PeerEvent>, fenced: watch::Receiver<bool>) {
+pub async fn watch(raft: Raft, mut events: Receiver<PeerEvent>) {
     loop {
         match events.recv().await {
-            Ok(PeerEvent::PeerDown(dead)) if !*fenced.borrow() => replace_leader(&raft, dead).await,
+            Ok(PeerEvent::PeerDown(dead)) => replace_leader(&raft, dead).await,
             Ok(_) | Err(RecvError::Lagged(_)) => {}
             Err(RecvError::Closed) => return,
         }
     }
 }
 
-/// Campaigns a few times to replace `dead`. Returns after the last attempt, successful or not.
+/// Campaigns until `dead` has a successor, or until the engine's own election timeout takes over.
 pub async fn replace_leader(raft: &Raft, dead: MemberId) {
     let seen = raft.metrics().borrow_watched().clone();
     let Some(rank) = rank(&seen, dead) else {
@@ -47,14 +47,28 @@ pub async fn replace_leader(raft: &Raft, dead: MemberId) {
         return;
     }
     tracing::info!(leader = dead.0, "the leader is down; starting an election");
-    tokio::time::sleep(RANK_DELAY * rank).await;
-    for _ in 0..ROUNDS {
-        let followed = raft.metrics().borrow_watched().vote != seen.vote;
-        if followed || raft.trigger().elect(true).await.is_err() {
-            return;
+    let campaign = async {
+        sleep(RANK_DELAY * rank).await;
+        let mut before = seen.vote;
+        // Unlike the metrics, this waits for a vote that is being synced.
+        while let Ok(vote) = raft.with_raft_state(|state| *state.vote_ref()).await {
+            if vote.committed && vote != seen.vote {
+                return;
+            }
+            // An election that has begun since the last round gets time to end.
+            if std::mem::replace(&mut before, vote) == vote
+                && raft.runtime_config().is_elect_enabled()
+            {
+                let _ = raft.trigger().elect(true).await;
+            }
+            sleep(ROUND_DELAY.mul_f64(1.0 + fastrand::f64())).await;
         }
-        tokio::time::sleep(ROUND_DELAY).await;
-    }
+    };
+    let _ = timeout(
+        Duration::from_millis(raft.config().election_timeout_max),
+        campaign,
+    )
+    .await;
 }
 
 /// This member's rank among the remaining voters. `None` if `dead` was not the leader or this member is not a voter.

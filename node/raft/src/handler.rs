@@ -9,11 +9,10 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use super::consensus::Raft;
+use super::consensus::Consensus;
 use super::transport::server::{RaftHandler, Stopped};
 use super::transport::snapshot::SnapshotMeta;
-use super::transport::wire::MemberReport;
-use storage::log::budget::Budget;
+use super::transport::wire::{MemberReport, Progress};
 use storage::shared_state::SharedState;
 use storage::snapshot::SnapshotHandle;
 use storage::types::{TypeConfig, Vote};
@@ -22,9 +21,8 @@ type C = TypeConfig;
 
 /// `sink` stores incoming snapshots. `report` returns the status that this member sends to its leader.
 pub struct EngineHandler<F> {
-    pub raft: Raft,
+    pub consensus: Consensus,
     pub sink: Arc<SharedState>,
-    pub budget: Arc<Budget>,
     pub report: F,
 }
 
@@ -43,36 +41,45 @@ impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHand
         (self.report)()
     }
 
-    fn applied_index(&self) -> u64 {
+    fn progress(&self) -> Progress {
         let applied = self.sink.progress().borrow().applied;
-        applied.map_or(0, |it| it.index)
+        Progress {
+            applied_index: applied.map_or(0, |it| it.index),
+            disk: self.consensus.liveness().disk_report(),
+        }
     }
 
     fn own_vote(&self) -> Vote {
-        self.raft.server_metrics().borrow_watched().vote
+        self.consensus.raft().server_metrics().borrow_watched().vote
     }
 
     fn has_room(&self, bytes: usize) -> bool {
-        self.budget.has_room(bytes)
+        // The leader resends after each timeout, and a blocked engine would queue every copy in memory.
+        !self.consensus.liveness().is_log_overdue() && self.consensus.budget().has_room(bytes)
     }
 
     async fn append(&self, request: AppendEntriesRequest<C>) -> Result<AppendResult<C>, Stopped> {
-        self.raft.append_entries(request).await.map_err(stopped)
+        self.consensus
+            .raft()
+            .append_entries(request)
+            .await
+            .map_err(stopped)
     }
 
     async fn vote(&self, args: VoteRequest<C>) -> Result<VoteResponse<C>, Stopped> {
-        self.raft.vote(args).await.map_err(stopped)
+        self.consensus.raft().vote(args).await.map_err(stopped)
     }
 
     async fn pre_vote(&self, args: VoteRequest<C>) -> Result<VoteResponse<C>, Stopped> {
-        self.raft.pre_vote(args).await.map_err(stopped)
+        self.consensus.raft().pre_vote(args).await.map_err(stopped)
     }
 
     async fn transfer_leader(
         &self,
         args: TransferLeaderRequest<C>,
     ) -> Result<TransferLeaderResponse<C>, Stopped> {
-        self.raft
+        self.consensus
+            .raft()
             .handle_transfer_leader(args)
             .await
             .map_err(stopped)
@@ -88,7 +95,7 @@ impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHand
             meta,
             snapshot: data,
         };
-        let installed = self.raft.install_full_snapshot(vote, snapshot);
+        let installed = self.consensus.raft().install_full_snapshot(vote, snapshot);
         installed.await.map_err(stopped)
     }
 }

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! `engine` starts all of this. The rest of a member uses `consensus` for proposals, linearizable reads and guarded
-//! `membership` changes. `failover` shortens the election after a leader's process dies. Only this crate and `storage`
-//! use openraft's API.
+//! `membership` changes. `failover` shortens the election after a leader's process dies, and `liveness` adapts elections
+//! to a slow or stalled disk. Only this crate and `storage` use openraft's API.
 
 pub mod certs;
 pub mod config;
@@ -20,10 +20,12 @@ mod failover;
 pub mod handler;
 pub mod inspect;
 pub mod leader;
+pub mod liveness;
 pub mod loopback;
 pub mod membership;
 pub mod network;
 pub mod read;
+mod role;
 mod snapshots;
 pub mod transport;
 pub mod view;

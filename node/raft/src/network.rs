@@ -31,12 +31,15 @@ use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotData};
 use super::transport::wire::{
-    Applied, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
+    Heartbeat, HeartbeatReply, Progress, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use super::transport::{backoff_delays, snapshot};
 use storage::types::{MemberId, MemberName, TypeConfig, Vote};
 
 type C = TypeConfig;
+
+/// A voter syncs its vote before it responds, which can take much longer than the election timeout.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `S` is the state machine's snapshot data.
 pub struct NetworkFactory<S> {
@@ -131,9 +134,9 @@ impl<S: SnapshotData> Network<S> {
         &self,
         tag: Tag,
         rpc: &VoteRequest<C>,
-        option: RPCOption,
+        ttl: Duration,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let (args, ttl) = (VoteArgs::from(rpc), option.soft_ttl());
+        let args = VoteArgs::from(rpc);
         let reply: VoteReply = self.control(tag, RPCTypes::Vote, &args, ttl).await?;
         Ok(reply.into())
     }
@@ -151,10 +154,10 @@ impl<S: SnapshotData> Network<S> {
         let tag = Tag::Heartbeat;
         let mut body = self.call(tag, RPCTypes::AppendEntries, &beat, ttl).await?;
         let reply: HeartbeatReply = decode(tag, &mut body).map_err(network)?;
-        let applied = (!body.is_empty()).then(|| decode_whole::<Applied>(tag, body));
-        let applied_index = applied.transpose().map_err(network)?.map(|it| it.index);
+        let progress = (!body.is_empty()).then(|| decode_whole::<Progress>(tag, body));
+        let progress = progress.transpose().map_err(network)?;
         self.peers
-            .record_report(self.peer.link.to, reply.report, applied_index);
+            .record_report(self.peer.link.to, reply.report, progress);
         Ok(outcome_in(reply.outcome))
     }
 }
@@ -220,9 +223,9 @@ impl<S: SnapshotData> NetVote<C> for Network<S> {
     async fn vote(
         &mut self,
         rpc: VoteRequest<C>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.request_vote(Tag::Vote, &rpc, option).await
+        self.request_vote(Tag::Vote, &rpc, VOTE_TIMEOUT).await
     }
 
     async fn pre_vote(
@@ -230,7 +233,8 @@ impl<S: SnapshotData> NetVote<C> for Network<S> {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.request_vote(Tag::PreVote, &rpc, option).await
+        self.request_vote(Tag::PreVote, &rpc, option.soft_ttl())
+            .await
     }
 }
 

@@ -33,6 +33,9 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns the leader's name, unless this member is the leader.
     fn leader(&self) -> Option<String>;
 
+    /// Fails if the request needs the leader, and this member has had none for seconds. `call` would wait for one.
+    fn check_leader(&self, request: &Request) -> Result<(), Error>;
+
     /// Returns the facts that decide what the member may serve now.
     fn facts(&self) -> Facts;
 }

@@ -59,6 +59,10 @@ pub fn unavailable(cause: UnavailableCause, reason: &str) -> Error {
     }
 }
 
+pub fn no_leader() -> Error {
+    unavailable(UnavailableCause::NoLeader, "no leader is known")
+}
+
 pub fn overloaded(limit: usize, unit: &str) -> Error {
     Error::Overloaded {
         bound: format!("{limit} {unit}"),

@@ -45,6 +45,7 @@ pub mod schedules;
 mod searcher;
 mod service;
 pub mod snapshots;
+mod space;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(test)]

@@ -29,6 +29,7 @@ use state::commands::{Write, WriteForecast};
 use state::model::{Caller, Key, Rejection, TaskView};
 use state::query::RecordChanges;
 use storage::shared_state::SharedState;
+use storage::watchdog::DiskHealth;
 
 /// How long without a leader before all long polls fail. Longer than an election.
 const LEADER_LOSS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -275,7 +276,9 @@ async fn monitor_leader(consensus: Consensus, peers: Arc<Peers>, has_leader: wat
             heartbeats.mark_unchanged();
             last_contact = Instant::now();
         }
-        let now = last_contact.elapsed() < LEADER_LOSS_TIMEOUT;
+        // With a hung disk it may hear the leader but apply nothing, and its watches would go silent.
+        let now = last_contact.elapsed() < LEADER_LOSS_TIMEOUT
+            && consensus.liveness().disk() != DiskHealth::Hung;
         has_leader.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
 }

@@ -80,6 +80,7 @@ gauges! {
     memory_data_bytes: "memory_data_bytes", "Memory charged for tasks, records and schedules, including history";
     memory_full: "memory_full", "1 while a namespace is at its memory limit, and so rejects creates";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
+    disk_stalled: "disk_stalled", "1 from when a call to this member's disk has taken 2 s, until 30 s after it returns";
     clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";
     sealed: "sealed", "1 once a standby has taken over from this store";

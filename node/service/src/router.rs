@@ -7,11 +7,12 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::error::{AttemptError, unavailable};
+use crate::error::{AttemptError, no_leader, unavailable};
 use crate::gate::{Gate, RequestClass};
 use crate::leader::Leader;
 use crate::peer;
 use crate::request::{Error, Request, Response, UnavailableCause};
+use crate::space::is_for_space;
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{ForwardError, Peers};
 use storage::types::MemberId;
@@ -56,7 +57,14 @@ impl Router {
                     {
                         Err(error.into())
                     }
-                    Role::Leads { .. } => self.leader.serve(&request, None, deadline).await,
+                    _ if self.is_leaderless() => Err(AttemptError::NotLeader),
+                    Role::Leads { .. } => tokio::select! {
+                        biased;
+                        response = self.leader.serve(&request, None, deadline) => response,
+                        () = self.consensus.liveness().cannot_lead() => {
+                            Err(AttemptError::Unknown("the member lost its leadership during the request".into()))
+                        }
+                    },
                     Role::Follows { leader } => {
                         let to = self.target(leader, rejections);
                         Box::pin(self.forward_until_change(
@@ -69,13 +77,17 @@ impl Router {
                     }
                 };
                 let failure = match failure {
-                    Ok(response) => return Ok(response),
+                    Ok(response) => {
+                        return match unknown_outcome.filter(|_| response.lacks_space()) {
+                            Some(reason) => Err(Error::OutcomeUnknown { reason }),
+                            None => Ok(response),
+                        };
+                    }
                     Err(failure) => failure,
                 };
                 match (failure, unknown_outcome.take()) {
                     // An earlier attempt may have taken effect, so the outcome is still unknown.
-                    (AttemptError::Final(error), Some(reason))
-                        if !matches!(error, Error::Rejected(_)) =>
+                    (AttemptError::Final(error), Some(reason)) if !matches!(&error, Error::Rejected(it) if !is_for_space(it)) =>
                     {
                         return Err(Error::OutcomeUnknown { reason });
                     }
@@ -93,19 +105,26 @@ impl Router {
                         .min(Duration::from_millis(*wait_ms));
                 }
                 let limit = match unknown_outcome {
+                    // A long poll's deadline is too far away to keep its client from the other members.
+                    Some(_) if wait_ms_max > 0 && self.is_leaderless() => began,
                     Some(_) => deadline,
                     None => deadline.min(began + leader_timeout),
                 };
                 if Instant::now() + RETRY_PAUSE >= limit {
                     return Err(match unknown_outcome {
                         Some(reason) => Error::OutcomeUnknown { reason },
-                        None => unavailable(UnavailableCause::NoLeader, "no leader is known"),
+                        None => no_leader(),
                     });
                 }
                 Box::pin(pause_before_retry(&mut role)).await;
                 attempt_started = Instant::now();
             }
         }
+    }
+
+    /// A member that was removed gets no heartbeats, but still forwards while it stops.
+    pub fn is_leaderless(&self) -> bool {
+        self.consensus.liveness().is_leaderless() && !self.gate.facts().is_stopping
     }
 
     pub async fn leader_revision(&self, deadline: Instant) -> Result<u64, Error> {

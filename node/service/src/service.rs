@@ -14,7 +14,7 @@ use crate::backend::{AccessRules, Backend};
 use crate::capacity;
 use crate::claims::Claims;
 use crate::clock::{self, Clock};
-use crate::error::{AttemptError, unavailable, unreadable};
+use crate::error::{AttemptError, no_leader, unavailable, unreadable};
 use crate::gate::{Facts, Gate, RequestClass};
 use crate::leader::{Leader, schedules};
 use crate::level::{self, LevelGate};
@@ -366,6 +366,15 @@ impl Backend for Service {
         match consensus.role() {
             Role::Follows { leader: Some(id) } => Some(consensus.name_of(id)?.0),
             _ => None,
+        }
+    }
+
+    fn check_leader(&self, request: &Request) -> Result<(), Error> {
+        match self.router.is_leaderless()
+            && RequestClass::of(request, Origin::Client) == RequestClass::Routed
+        {
+            true => Err(no_leader()),
+            false => Ok(()),
         }
     }
 

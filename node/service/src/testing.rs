@@ -42,6 +42,10 @@ impl<T: FakeBackend> Backend for T {
         None
     }
 
+    fn check_leader(&self, _: &Request) -> Result<(), Error> {
+        Ok(())
+    }
+
     fn facts(&self) -> Facts {
         Facts::SERVING
     }

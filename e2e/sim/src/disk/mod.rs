@@ -172,6 +172,8 @@ impl Volume {
         if let FileOp::Write(path, _, bytes) = operation {
             *self.state().unsynced_bytes.entry(path.into()).or_default() += bytes as u64;
         }
+        // Other payload files have an extension.
+        let is_spill = operation.path().extension().is_none();
         match step {
             Step::TornCut => reach(Milestone::TornFrame),
             Step::ReceivedRename => {
@@ -181,19 +183,17 @@ impl Volume {
             Step::PayloadsLink => reach(Milestone::PayloadFileLinked),
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             // The threads that run these hold no lock, so others can run meanwhile.
-            Step::FrameSync | Step::PayloadsSync | Step::TransferSync => {
+            Step::FrameSync | Step::LogMarkSync | Step::PayloadsSync | Step::TransferSync => {
                 self.wait_for_sync(operation.path())
             }
             Step::SnapshotSync => {
                 self.wait_while(|state| state.stalls_snapshots);
                 self.wait_for_sync(operation.path());
             }
-            Step::PayloadsWrite if operation.path().iter().any(|it| it == SCRATCH) => {
-                self.hang_in(&[Hang::Spills, Hang::Writes])
-            }
+            Step::PayloadsWrite if is_spill => self.hang_in(&[Hang::Spills, Hang::Writes]),
             _ => {}
         }
-        if step == Step::PayloadsSync && operation.path().extension().is_none() {
+        if step == Step::PayloadsSync && is_spill {
             reach(Milestone::SpilledFileAdopted);
         }
         if let Err(errno) = self.inject(step, operation) {

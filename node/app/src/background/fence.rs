@@ -18,7 +18,7 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
     let mut has_warned = false;
     loop {
         let is_fenced = *fenced.borrow_and_update();
-        running.consensus.enable_elections(!is_fenced);
+        running.consensus.liveness().set_eligible(!is_fenced);
         let leads = matches!(*role.borrow_and_update(), Role::Leads { .. });
         if is_fenced && leads {
             match running.transfer_leadership(None, TRANSFER_TIMEOUT).await {

@@ -1,5 +1,5 @@
 //! A member's background jobs. They monitor disk usage and access rules, reload certificates, detect removal and log
-//! loss, and transfer leadership away from a fenced or lagging member.
+//! loss, and transfer leadership away from a fenced, lagging or stalled member.
 
 pub mod access;
 pub mod capacity;
@@ -9,3 +9,4 @@ pub mod lagging_leader;
 pub mod lost_log;
 pub mod reload;
 pub mod removal;
+pub mod stalled_leader;

@@ -26,12 +26,14 @@ pub struct Observed {
     pub matched: u64,
     /// Its applied index, and the time up to which it had been told about commits.
     pub applied: Option<(u64, Instant)>,
+    pub is_stalled: bool,
     pub transfers: Transfers,
 }
 
 impl Observed {
     pub fn is_caught_up(&self, commits: &Commits, now: Instant) -> bool {
-        self.transfers.attempt.is_none()
+        !self.is_stalled
+            && self.transfers.attempt.is_none()
             && self
                 .positions(now)
                 .all(|(index, at)| commits.is_within(LAG_MAX, index, at))
@@ -117,7 +119,7 @@ impl Follower {
             let (_, lacked) = std::mem::replace(&mut behind.replay, (Duration::ZERO, lacking));
             self.throttle.end_phase(lacking < lacked);
         }
-        if self.trouble(now).is_some() {
+        if self.trouble(seen, now).is_some() {
             self.troubled_at = Some(now);
         }
     }
@@ -136,9 +138,9 @@ impl Follower {
             .filter(|_| is_active)
     }
 
-    /// `None` unless the follower has needed a snapshot, or its lag has lasted.
+    /// `None` unless the follower is stalled, has needed a snapshot, or has lagged for long.
     pub fn catch_up(&self, seen: &Observed, commits: &Commits, now: Instant) -> Option<CatchUp> {
-        let (behind, problem) = (self.trouble(now)?, problem(seen, now));
+        let (behind, problem) = (self.trouble(seen, now)?, problem(seen, now));
         let state = if problem.is_some() || now >= behind.advanced_at + BLOCKED_AFTER {
             CatchUpState::Blocked
         } else if self.throttle.is_too_slow() {
@@ -159,13 +161,17 @@ impl Follower {
         })
     }
 
-    fn trouble(&self, now: Instant) -> Option<&Behind> {
-        (self.behind.as_ref()).filter(|it| it.round > 0 || now >= it.since + BRIEF_FOR)
+    fn trouble(&self, seen: &Observed, now: Instant) -> Option<&Behind> {
+        (self.behind.as_ref())
+            .filter(|it| seen.is_stalled || it.round > 0 || now >= it.since + BRIEF_FOR)
     }
 }
 
-/// A single failure is normal, for example after a change of leader.
 fn problem(seen: &Observed, now: Instant) -> Option<&str> {
+    if seen.is_stalled {
+        return Some("its disk is stalled");
+    }
+    // A single failure is normal, for example after a change of leader.
     let failure = seen.transfers.failure.as_ref()?;
     (failure.is_repeated && now < failure.at + BLOCKED_AFTER).then_some(&failure.reason)
 }

@@ -18,6 +18,7 @@ use self::follower::{Follower, Observed};
 use self::throttle::Phase;
 use raft::consensus::{Consensus, RaftMetrics, Role};
 use raft::transport::peers::Peers;
+use raft::transport::wire::DiskReport;
 use service::metrics::PeerProgress;
 use storage::log_store::LogStore;
 use storage::types::MemberId;
@@ -147,9 +148,12 @@ impl Replication {
                 let seen = Observed {
                     matched: matched.map_or(0, |it| it.index),
                     // A follower responds to a heartbeat before it applies what that commits.
-                    applied: heard
+                    applied: heard.get(&id).and_then(|it| {
+                        Some((it.progress?.applied_index, it.at.checked_sub(heartbeat)?))
+                    }),
+                    is_stalled: heard
                         .get(&id)
-                        .and_then(|it| it.applied_index.zip(it.at.checked_sub(heartbeat))),
+                        .is_some_and(|it| it.disk() == DiskReport::Stalled),
                     transfers: self.peers.lagging().transfers(id),
                 };
                 (id, seen)

@@ -260,9 +260,8 @@ impl<S: Application> ClusterOf<S> {
         )
         .await
         .unwrap();
-        let unfenced = watch::channel(false).1;
-        tokio::spawn(failover::watch(raft.clone(), peers.events(), unfenced));
-        let consensus = Consensus::new(raft.clone(), log.budget().clone());
+        tokio::spawn(failover::watch(raft.clone(), peers.events()));
+        let consensus = Consensus::new(raft.clone(), &log, &peers);
         tokio::spawn(keep_members(consensus.clone(), Arc::clone(&peers)));
         let (own, last_error) = watch::channel(MemberReport {
             ready: true,
@@ -275,9 +274,8 @@ impl<S: Application> ClusterOf<S> {
             last_error.clone(),
         ));
         let handler = EngineHandler {
-            raft: raft.clone(),
+            consensus: consensus.clone(),
             sink: Arc::clone(&store),
-            budget: log.budget().clone(),
             report: move || last_error.borrow().clone(),
         };
         let server = PeerServer {

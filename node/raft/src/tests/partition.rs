@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::config::Timings;
-use crate::consensus::{Consensus, Role};
+use crate::consensus::Role;
 use crate::failover;
 use crate::read::confirm;
 use crate::testing::cluster::{Cluster, SOON, create, id, large};
@@ -21,23 +21,18 @@ async fn a_dead_leader_is_replaced_well_before_the_election_timeout() {
         election_ms_min: 40_000,
         election_ms_max: 50_000,
     };
-    // On a busy machine the voters can campaign at once, and only the election timeout resolves that.
-    for _ in 0..5 {
-        let mut cluster = Cluster::start_with(3, patient).await;
-        let first = cluster.leader().await;
-        let written = cluster.write(first, "kept").await;
-        for n in 1..=3 {
-            cluster.applied(n, written).await;
-        }
-        let term = cluster.guard(first).term;
-        cluster.stop(first).await;
-        if let Ok(second) = timeout(Duration::from_secs(20), cluster.leader()).await {
-            return assert_ne!(first, second);
-        }
-        let survivor = first % 3 + 1;
-        assert!(cluster.guard(survivor).term > term, "no election started");
+    let mut cluster = Cluster::start_with(3, patient).await;
+    let first = cluster.leader().await;
+    let written = cluster.write(first, "kept").await;
+    for n in 1..=3 {
+        cluster.applied(n, written).await;
     }
-    panic!("no election had a winner");
+    cluster.stop(first).await;
+    let second = timeout(Duration::from_secs(20), cluster.leader()).await;
+    assert_ne!(
+        first,
+        second.expect("nobody waits for a lease or a timeout")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -158,7 +153,7 @@ async fn a_transfer_to_an_unresponsive_member_ends_with_an_election() {
     cluster.links.set(old, silent, LinkState::Silent);
     cluster.links.set(third, silent, LinkState::Silent);
     let member = cluster.member(old);
-    let consensus = Consensus::new(member.raft.clone(), member.log.budget().clone());
+    let consensus = &member.consensus;
     let mut role = consensus.watch_role();
     role.wait_for(|role| matches!(role, Role::Leads { .. }))
         .await

@@ -196,9 +196,8 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
     // The fence keeps it from standing for election.
     let consensus = member.start(true).await;
     let handler = Arc::new(EngineHandler {
-        raft: consensus.raft().clone(),
+        consensus: consensus.clone(),
         sink: member.store.clone(),
-        budget: member.log.budget().clone(),
         report: MemberReport::default,
     });
     let vote = Vote::new_committed(1, id(2));

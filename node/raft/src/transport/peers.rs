@@ -16,7 +16,7 @@ use super::frame::{self, Tag};
 use super::lagging::Lagging;
 use super::mux::{CallError, Mux};
 use super::tls::TlsStore;
-use super::wire::{ForwardHead, Lane, MemberReport};
+use super::wire::{DiskReport, ForwardHead, Lane, MemberReport, Progress};
 use super::{Conn, LocalMember, Options, lock};
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::{MemberId, MemberName};
@@ -55,6 +55,8 @@ pub struct Peers {
     retired: Mutex<BTreeMap<MemberId, Weak<Peer>>>,
     heard: Mutex<BTreeMap<MemberId, LastReport>>,
     led_by: watch::Sender<Option<MemberId>>,
+    /// The highest term of any heartbeat, and its leader. Unlike `led_by`, it does not wait for the engine.
+    newest_leader: watch::Sender<Option<(u64, MemberId)>>,
     beats: HeartbeatCounter,
     /// Each forwarded request in flight holds a clone.
     forwards: Arc<()>,
@@ -89,7 +91,13 @@ pub struct LastReport {
     pub at: Instant,
     pub report: MemberReport,
     /// Members before protocol version 3 do not report it.
-    pub applied_index: Option<u64>,
+    pub progress: Option<Progress>,
+}
+
+impl LastReport {
+    pub fn disk(&self) -> DiskReport {
+        self.progress.map_or(DiskReport::Fast, |it| it.disk)
+    }
 }
 
 pub struct Peer {
@@ -116,6 +124,7 @@ impl Peers {
             retired: Mutex::default(),
             heard: Mutex::default(),
             led_by: watch::Sender::new(None),
+            newest_leader: watch::Sender::new(None),
             beats: HeartbeatCounter::default(),
             forwards: Arc::default(),
             awaiting: watch::Sender::new(0),
@@ -261,12 +270,12 @@ impl Peers {
         &self,
         from: MemberId,
         report: MemberReport,
-        applied_index: Option<u64>,
+        progress: Option<Progress>,
     ) {
         let heard = LastReport {
             at: Instant::now(),
             report,
-            applied_index,
+            progress,
         };
         lock(&self.heard).insert(from, heard);
     }
@@ -275,6 +284,17 @@ impl Peers {
     pub(super) fn record_heartbeat(&self, leader: MemberId, term: u64) {
         let every = self.local.options.heartbeat;
         self.beats.note(leader, term, Instant::now(), every);
+        let heard = Some((term, leader));
+        self.newest_leader
+            .send_if_modified(|newest| std::mem::replace(newest, heard.max(*newest)) < heard);
+    }
+
+    pub(crate) fn heartbeat_at(&self) -> Option<Instant> {
+        lock(&self.beats.last).map(|(.., at)| at)
+    }
+
+    pub(crate) fn newest_leader(&self) -> watch::Receiver<Option<(u64, MemberId)>> {
+        self.newest_leader.subscribe()
     }
 
     /// The number of heartbeats that were late or lost while the leader did not change.

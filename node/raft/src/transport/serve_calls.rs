@@ -17,7 +17,7 @@ use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    AppendOutcome, Applied, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply,
+    AppendOutcome, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply,
     VERSION_OF_DELTAS, VoteArgs, VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
@@ -70,9 +70,9 @@ async fn control<R: RaftHandler>(
                 peers.record_leader(from);
             }
             let report = raft.report();
-            let (reply, index) = (HeartbeatReply { outcome, report }, raft.applied_index());
+            let reply = HeartbeatReply { outcome, report };
             match version >= VERSION_OF_DELTAS {
-                true => encoded(tag, &(reply, Applied { index })),
+                true => encoded(tag, &(reply, raft.progress())),
                 false => encoded(tag, &reply),
             }
         }

@@ -22,7 +22,7 @@ use super::handshake::{self, Caller};
 use super::inbox::{SnapshotSink, TransferLock};
 use super::peers::Peers;
 use super::snapshot::SnapshotMeta;
-use super::wire::{Lane, MemberReport, RejectCause};
+use super::wire::{Lane, MemberReport, Progress, RejectCause};
 use super::{Conn, lock, prepare, serve_append, serve_calls, serve_snapshot};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
 use storage::types::{MemberId, TypeConfig, Vote};
@@ -41,10 +41,10 @@ pub trait RaftHandler: Send + Sync + 'static {
     type Sink: SnapshotSink;
 
     fn report(&self) -> MemberReport;
-    fn applied_index(&self) -> u64;
+    fn progress(&self) -> Progress;
     fn own_vote(&self) -> Vote;
     fn sink(&self) -> &Arc<Self::Sink>;
-    /// Returns whether the log has room for entries of this size.
+    /// Returns whether the log can take entries of this size now.
     fn has_room(&self, bytes: usize) -> bool;
     fn append(
         &self,

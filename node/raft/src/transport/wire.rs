@@ -18,7 +18,7 @@ pub const VERSION_MIN: u16 = 1;
 pub const VERSION_MAX: u16 = 3;
 /// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
-/// From this version on, snapshots are sent as deltas, and `Applied` follows a `HeartbeatReply`.
+/// From this version on, snapshots are sent as deltas, and `Progress` follows a `HeartbeatReply`.
 pub const VERSION_OF_DELTAS: u16 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -148,8 +148,19 @@ pub struct HeartbeatReply {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
-    pub index: u64,
+pub struct Progress {
+    pub applied_index: u64,
+    pub disk: DiskReport,
+}
+
+/// From best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DiskReport {
+    Fast,
+    /// Fast, but it has recently stalled while its member was the leader.
+    OnProbation,
+    Slow,
+    Stalled,
 }
 
 /// The status that a member reports to its leader.

@@ -61,6 +61,10 @@ impl Backend for FakeMember {
         None
     }
 
+    fn check_leader(&self, _: &Request) -> Result<(), Error> {
+        Ok(())
+    }
+
     fn facts(&self) -> Facts {
         *self.facts.lock().unwrap()
     }

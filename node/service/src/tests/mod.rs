@@ -3,6 +3,7 @@
 mod gate;
 mod golden;
 mod legacy;
+mod partition;
 mod slow_follower;
 mod sustained_load;
 

@@ -153,7 +153,13 @@ fn raft_messages_keep_their_bytes() {
         },
         "00000100010176",
     );
-    golden(Applied { index: 300 }, "ac02");
+    golden(
+        Progress {
+            applied_index: 300,
+            disk: DiskReport::Stalled,
+        },
+        "ac0203",
+    );
     golden(DeltaWanted { after_seq: 300 }, "ac02");
     golden(
         VoteArgs {

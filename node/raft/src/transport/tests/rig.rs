@@ -25,7 +25,7 @@ use crate::transport::peers::Peers;
 use crate::transport::server::{Forwarded, PeerServer, RaftHandler, Stopped};
 use crate::transport::snapshot::{SnapshotData, SnapshotMeta, SnapshotSource};
 use crate::transport::tls::TlsStore;
-use crate::transport::wire::MemberReport;
+use crate::transport::wire::{DiskReport, MemberReport, Progress};
 use crate::transport::{LocalMember, Options};
 use storage::types::{Entry, EntryBytes, LogId, MemberId, MemberName, TypeConfig, Vote};
 
@@ -186,8 +186,11 @@ impl RaftHandler for ScriptedRaft {
         }
     }
 
-    fn applied_index(&self) -> u64 {
-        7
+    fn progress(&self) -> Progress {
+        Progress {
+            applied_index: 7,
+            disk: DiskReport::Fast,
+        }
     }
 
     fn own_vote(&self) -> Vote {

@@ -211,12 +211,24 @@ impl Dispatcher {
         }
     }
 
+    /// A leaderless member stays in the Service, so it closes the connection: the next one may reach another member.
+    /// SQS requests wait for a leader instead, because AWS SDKs give up after a few quick retries.
+    fn check_leader(&self, request: &Request) -> ApiResult<()> {
+        if let (Source::Api, Some(connection)) = (&self.source, &self.connection) {
+            self.backend
+                .check_leader(request)
+                .inspect_err(|_| connection.stop.cancel())?;
+        }
+        Ok(())
+    }
+
     fn dispatch(
         &self,
         permission: Permission,
         deadline: Deadline,
         mut request: Request,
     ) -> ApiResult<impl Future<Output = ApiResult<Response>> + Send> {
+        self.check_leader(&request)?;
         let wait_ms = request.wait_ms().map_or(0, |wait_ms| {
             *wait_ms = deadline.wait_ms(*wait_ms);
             *wait_ms
