@@ -215,6 +215,8 @@ string_enum! {
         MemberFenced,
         /// A voter is lagging behind the leader.
         MemberLagging,
+        /// A voter's disk hangs, or has recently taken over 2 s for a call.
+        DiskStalled,
         /// A member found its data corrupt or unusable.
         MemberDamaged,
         /// A member's image does not support the store's feature level.
@@ -446,7 +448,7 @@ impl Reason {
             | WaitingForHandOver | WaitingForBudget | WaitingForEvictions | WaitingForCertificates
             | WaitingForApiServer | WaitingForReplacement | ReplacementLimit | WaitingForRestore
             | SearchingBucket | WaitingForVolumes | UnknownMember | KubernetesTooOld | AllMembersHealthy
-            | SingleReplica | MemberDown | MemberFenced | MemberLagging | MemberDamaged | VolumeLost
+            | SingleReplica | MemberDown | MemberFenced | MemberLagging | DiskStalled | MemberDamaged | VolumeLost
             | MemberUnschedulable | VotersShareNode | DrainWaiting | DiskHighWater | Uniform | Changing
             | Joint | CertificatesLoaded | CertificatesPending | RotatingAuthority | SecretMissing
             | SecretInvalid | PausedBySpec | NotPaused | DestinationAccepted | DestinationUnchecked

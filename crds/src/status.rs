@@ -240,11 +240,14 @@ pub struct MemberStatus {
     /// Progress of the member while it is `Lagging`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<CatchUp>,
+    /// True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_stalled: bool,
     /// When the role or health last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Since when the leader has reported the member down, or its volume has been missing. Not set while the member is
-    /// healthy or there is no leader.
+    /// Since when the leader has reported the member down or too slow, or its volume has been missing or stalled. Not set
+    /// while the member is healthy or there is no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_since: Option<Time>,
     /// Version of TaskStore that the member last reported.

@@ -2507,6 +2507,9 @@ spec:
                       - round
                       - state
                       type: object
+                    diskStalled:
+                      description: True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+                      type: boolean
                     health:
                       description: Health of the member, as reported by itself or by the leader.
                       enum:
@@ -2527,8 +2530,8 @@ spec:
                       type: integer
                     lostSince:
                       description: |-
-                        Since when the leader has reported the member down, or its volume has been missing. Not set while the member is
-                        healthy or there is no leader.
+                        Since when the leader has reported the member down or too slow, or its volume has been missing or stalled. Not set
+                        while the member is healthy or there is no leader.
                       format: date-time
                       type: string
                     node:

@@ -44,6 +44,15 @@ spec:
             summary: {{ include "taskstore.store" "has queue {{ $labels.queue_namespace }}/{{ $labels.queue }} at {{ $value | humanizePercentage }} of its {{ $labels.setting }}." }}
             description: At the limit, new tasks for this queue are rejected with QUEUE_FULL. Add workers, slow down the producers, or raise the limit.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreQueueNearLimit") }}
+        # One slow call sets the gauge for 30 s.
+        - alert: TaskStoreDiskStalled
+          expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_stalled) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "has a stalled disk on {{ $labels.pod }}." }}
+            description: Calls to the disk hang or take over 2 s. Check the volume, and its IOPS and throughput limits.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreDiskStalled") }}
         - alert: TaskStoreDiskNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_high_water) > 0
           for: 1m

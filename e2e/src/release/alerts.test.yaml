@@ -104,6 +104,8 @@ tests:
       - {series: 'taskstore_queue_events_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="sound",event="completed"}', values: 0+100x180}
       - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 1x180}
       - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0x180}
+      - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0x180}
+      - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 1x180}
       - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="available"}', values: 2000000x180}
       - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="completed"}', values: 1800000x180}
       - {series: 'taskstore_payload_bytes{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 1000000x180}
@@ -122,6 +124,7 @@ tests:
           - {labels: '{alertname="TaskStoreTaskWaitsTooLong", taskstore_dev_cluster="demo", queue="idle"}', value: 1}
           - {labels: '{alertname="TaskStoreTasksFail", taskstore_dev_cluster="demo", queue="broken"}', value: 1}
           - {labels: '{alertname="TaskStoreDiskNearlyFull", taskstore_dev_cluster="demo", pod="demo-1"}', value: 1}
+          - {labels: '{alertname="TaskStoreDiskStalled", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
           - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="demo"}', value: 1}
           - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="shared"}', value: 1}
           - {labels: '{alertname="TaskStoreMemberBehind", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}

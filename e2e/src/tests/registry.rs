@@ -67,6 +67,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "in-place-restore" => backup::in_place::point_in_time;
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
+        Product LocalCluster "leader-disk-stalled" => failover::stalled_disk::of_the_leader;
         Product LocalCluster "volume-expansion" => lifecycle::volume_expansion::online;
         Product LocalCluster "autoscaling-by-expansion" => lifecycle::volume_expansion::automatic;
         Product LocalCluster "resized-and-reverted" => backup::autoscaling::manual_changes;

@@ -387,6 +387,7 @@ fn status(report: &Report) -> v1::MemberStatus {
         initialized: report.initialized,
         raft: report.raft.as_ref().map(raft),
         disk_high_water: report.is_disk_high_water,
+        disk_stalled: report.is_disk_stalled,
         fenced: report.is_fenced,
         unknown_key: report.unknown_key.clone(),
         ..v1::MemberStatus::default()

@@ -48,6 +48,7 @@ impl Report {
             ownership: status.ownership.as_ref().map(ownership).map(Box::new),
             capacity: capacity.map(capacity::read).map(Box::new),
             is_disk_high_water: status.disk_high_water,
+            is_disk_stalled: status.disk_stalled,
             low_disk_bytes: Some(status.low_disk_bytes).filter(|bytes| *bytes > 0),
             source_usage: status.source_usage.map(|it| DataUsage {
                 memory_bytes: it.memory_bytes,

@@ -35,8 +35,9 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
                 || Resource::Storage.size(cluster).max.is_some()
                 || leader.id == pod.member
                 || !leader.raft.membership.contains(pod.member)
-                // A member that the leader does not reach may report the reason itself.
+                // A member that the leader does not reach, or that lags, may report the reason itself.
                 || !leader.is_alive(pod.member)
+|| leader.raft.catching_up.contains_key(&pod.member)
                 // Only a member itself reports whether it is fenced, and a member that is not Ready may be.
                 || cluster.spec.fenced.contains(&pod.member)
                 || !pod.ready

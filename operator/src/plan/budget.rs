@@ -59,7 +59,11 @@ fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
     };
     let mut down: Vec<MemberId> = voters.iter().copied().collect();
     let health = |voter: MemberId| leader.steady_health(voter, draft.known(voter));
-    down.retain(|voter| health(*voter) != Some(Health::CaughtUp) || !is_running(draft, *voter));
+    down.retain(|voter| {
+        health(*voter) != Some(Health::CaughtUp)
+            || draft.observed.is_disk_stalled(*voter)
+            || !is_running(draft, *voter)
+    });
     if !down.is_empty() {
         draft.wait(Waiting::VotersDown(down));
         return Some(closed);

@@ -4,13 +4,17 @@
 use std::time::Duration;
 
 use crds::MemberId;
+use crds::catch_up::CatchUpState;
 use crds::cluster::OnDrain;
 use crds::duration;
 use crds::status::{Health, MemberStatus};
 use jiff::Timestamp;
 
 use crate::plan::draft::Draft;
-use crate::world::{Leader, Lifecycle, Observed, Phase, VolumeState};
+use crate::world::{Leader, Lifecycle, Observed, Phase, VolumeState, quorum};
+
+/// A disk counts as stalled for 30 s after one slow call, which alone must not replace its member.
+const STALLED_FOR_MIN: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
@@ -24,6 +28,8 @@ pub enum Loss {
     Emptied,
     /// The member cannot use its disk.
     Damaged,
+    /// The member's disk is stalled, or it is too slow to catch up.
+    Sick,
 }
 
 /// `volume_uid` is the member's recorded PVC. A member that never joined and never had a PVC cannot be lost.
@@ -40,6 +46,7 @@ fn of(
     volume(observed, member, volume_uid)
         .or_else(|| disk(observed, member).filter(|_| is_member))
         .or_else(|| is_silent(observed, leader, member).then_some(Loss::Silent))
+        .or_else(|| is_sick(observed, leader, member).then_some(Loss::Sick))
 }
 
 /// Checks the PVC of a member that has had one.
@@ -73,6 +80,21 @@ pub fn disk(observed: &Observed, member: MemberId) -> Option<Loss> {
 fn is_silent(observed: &Observed, leader: &Leader<'_>, member: MemberId) -> bool {
     let is_too_old = matches!(observed.phase_of(member), Some(Phase::TooOld { .. }));
     !is_too_old && leader.raft.peers.get(&member) == Some(&Health::Unreachable)
+}
+
+/// Without a healthy quorum, the cause is not this member, and a new one would do no better. A leader is never judged,
+/// because only it reads for claims. Nor is a slow learner, whose successor would start from nothing.
+fn is_sick(observed: &Observed, leader: &Leader<'_>, member: MemberId) -> bool {
+    let Some(progress) = leader.raft.catching_up.get(&member) else {
+        return false;
+    };
+    let is_too_slow = progress.state == CatchUpState::TooSlow && leader.voters().contains(&member);
+    let is_healthy = |voter| {
+        (leader.is_caught_up(voter) || leader.raft.briefly_lagging.contains(&voter))
+            && !observed.is_disk_stalled(voter)
+    };
+    (is_too_slow || observed.is_disk_stalled(member))
+        && quorum::is_quorum(&leader.raft.membership, is_healthy)
 }
 
 /// Returns when the member was first seen as lost, if it is lost. `known` is its entry in status.
@@ -120,7 +142,12 @@ impl Draft<'_> {
             return since;
         }
         let after = duration::seconds(&self.cluster.spec.replacement.after);
-        let after = after.map(Duration::from_secs);
+        let after = after.map(Duration::from_secs).map(|after| {
+            match self.observed.is_disk_stalled(member) {
+                true => after.max(STALLED_FOR_MIN),
+                false => after,
+            }
+        });
         let due = after.and_then(|after| since.checked_add(after).ok());
         due.unwrap_or(Timestamp::MAX)
     }

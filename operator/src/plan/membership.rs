@@ -11,6 +11,7 @@ use super::change::{drop_learners, set_voters};
 use super::draft::Draft;
 use super::waiting::Waiting;
 use super::{budget, replace, scale};
+use crate::world::Leader;
 
 /// Ends a change that has completed or has been rolled back.
 pub fn review(draft: &mut Draft<'_>) {
@@ -18,7 +19,10 @@ pub fn review(draft: &mut Draft<'_>) {
         return;
     };
     let is_over = match &draft.job().cloned() {
-        Some(Job::ScaleOut(step)) => scale::is_out_over(draft, leader, step),
+        Some(Job::ScaleOut(step)) => {
+            let yields = blocks_replacement(draft, &leader);
+            scale::is_out_over(draft, leader, step, yields)
+        }
         Some(Job::ScaleIn(step)) => scale::is_in_over(draft, leader, step),
         Some(Job::Replace(old, step)) => replace::is_over(draft, leader, *old, step),
         _ => false,
@@ -48,7 +52,10 @@ pub fn change(draft: &mut Draft<'_>) {
         return;
     }
     match &draft.job().cloned() {
-        Some(Job::ScaleOut(step)) => scale::add(draft, leader, step),
+        Some(Job::ScaleOut(step)) => {
+            let yields = blocks_replacement(draft, &leader);
+            scale::add(draft, leader, step, yields);
+        }
         Some(Job::ScaleIn(step)) => scale::remove(draft, leader, step),
         Some(Job::Replace(old, step)) => replace::advance(draft, leader, *old, step),
         Some(_) => {}
@@ -60,4 +67,9 @@ pub fn change(draft: &mut Draft<'_>) {
             replace::explain(draft, &leader);
         }
     }
+}
+
+/// A stuck scale-out is rolled back for a replacement, and starts again after it.
+fn blocks_replacement(draft: &mut Draft<'_>, leader: &Leader<'_>) -> bool {
+    draft.is_overdue() && replace::is_due(draft, leader)
 }

@@ -25,8 +25,9 @@ fn change_members(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving().filter(|_| !draft.is_changing()) else {
         return;
     };
-    // A scale-in removes lost members first.
-    if draft.replicas() != leader.voters().len() {
+    // A scale-in removes lost members first. A scale-out waits for their replacement, because it may get stuck.
+    let (replicas, voters) = (draft.replicas(), leader.voters().len());
+    if replicas < voters || replicas > voters && !replace::is_due(draft, &leader) {
         return scale::begin(draft, &leader);
     }
     for cause in [Cause::Loss, Cause::Placement, Cause::Growth] {

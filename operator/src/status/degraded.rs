@@ -59,6 +59,10 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             return yes(Reason::MemberDown, message);
         }
     }
+    if let Some(stalled) = voters_where(&|member| member.disk_stalled) {
+        let message = format!("voters have a stalled disk: {}", view.names.list(&stalled));
+        return yes(Reason::DiskStalled, message);
+    }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
         let message = format!("members are unreachable: {}", view.names.list(missing));

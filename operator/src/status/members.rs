@@ -67,6 +67,7 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
         catch_up: view
             .leader
             .and_then(|it| it.raft.catching_up.get(&id).cloned()),
+        disk_stalled: observed.is_disk_stalled(id),
         since: Some(since.unwrap_or(Time(view.now))),
         lost_since: lost_since.map(Time),
         version: version.or_else(|| before?.version.clone()),

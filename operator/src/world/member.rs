@@ -69,6 +69,7 @@ pub struct Report {
     /// Set only for a leader whose store has budgets.
     pub capacity: Option<Box<Capacity>>,
     pub is_disk_high_water: bool,
+    pub is_disk_stalled: bool,
     /// The size of the file system, while its free space nears the high-water mark.
     pub low_disk_bytes: Option<u64>,
     /// The most data that a restore or a standby has to hold.

@@ -229,6 +229,10 @@ impl Observed {
         self.members.keys().any(|member| self.was_fenced(*member))
     }
 
+    pub fn is_disk_stalled(&self, member: MemberId) -> bool {
+        self.report_of(member).is_some_and(|it| it.is_disk_stalled)
+    }
+
     pub fn is_rotating(&self) -> bool {
         let authority = self.credentials.authority.as_ref();
         authority.is_some_and(|known| known.step.is_some())

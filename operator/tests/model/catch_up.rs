@@ -7,7 +7,7 @@ use operator::world::RestoreProgress;
 
 use crate::world::{World, m};
 
-fn progress(state: CatchUpState) -> CatchUp {
+pub fn progress(state: CatchUpState) -> CatchUp {
     CatchUp {
         state,
         round: 2,
@@ -18,7 +18,7 @@ fn progress(state: CatchUpState) -> CatchUp {
 }
 
 /// Returns the reason and the message of `Progressing`.
-fn after_minutes(world: &mut World, minutes: u32) -> String {
+pub fn after_minutes(world: &mut World, minutes: u32) -> String {
     world.run();
     (0..minutes).for_each(|_| world.run_after(60));
     let status = world.status();

@@ -29,6 +29,7 @@ mod report;
 mod requeues;
 mod restores;
 mod scenarios;
+mod sick_members;
 mod sidecar;
 mod sidecar_effects;
 mod spec_changes;

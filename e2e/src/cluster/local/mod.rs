@@ -6,6 +6,7 @@ mod certs;
 mod cgroups;
 mod config;
 mod frozen;
+mod frozen_volume;
 pub mod layout;
 mod machines;
 mod network;
@@ -31,6 +32,7 @@ use std::time::{Duration, Instant};
 
 pub use cgroups::{kill_container, kill_pod, peak_memory};
 pub use frozen::Frozen;
+pub use frozen_volume::FrozenVolume;
 pub use layout::Worker as Node;
 pub use network::{cut, heal};
 pub use provisioner::Provisioner;

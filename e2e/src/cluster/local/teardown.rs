@@ -42,6 +42,10 @@ pub async fn down(buckets: Buckets) -> Result<()> {
 }
 
 async fn remove(what: Buckets) -> Result<()> {
+    // An interrupted test may have left a volume frozen, and its pod could then not be killed.
+    mounts()?
+        .iter()
+        .for_each(|it| super::frozen_volume::thaw(it.as_ref()));
     cgroups::kill(None).await?;
     for namespace in namespaces()? {
         run(&format!("ip netns delete {namespace}")).await?;

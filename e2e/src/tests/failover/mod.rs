@@ -7,3 +7,4 @@ pub mod large_store;
 pub mod liveness;
 pub mod pods;
 pub mod replace;
+pub mod stalled_disk;

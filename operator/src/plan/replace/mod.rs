@@ -70,6 +70,11 @@ fn next_victim(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<Memb
     })
 }
 
+/// Whether a lost voter would be replaced now, if no operation ran.
+pub fn is_due(draft: &mut Draft<'_>, leader: &Leader<'_>) -> bool {
+    matches!(next_victim(draft, leader), Some(Ok(_)))
+}
+
 /// Starts to replace a voter for this cause, if one is due and no operation runs.
 pub fn begin(draft: &mut Draft<'_>, cause: Cause) {
     let Some(leader) = draft.serving().filter(|_| draft.operation().is_none()) else {

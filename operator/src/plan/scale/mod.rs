@@ -45,9 +45,14 @@ fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId
 }
 
 /// Whether a scale-out has completed or has been fully rolled back.
-pub fn is_out_over(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) -> bool {
+pub fn is_out_over(
+    draft: &mut Draft<'_>,
+    leader: Leader<'_>,
+    step: &JoinStep,
+    yields: bool,
+) -> bool {
     let joining = Joining::new(leader, step, &[]);
-    joining.is_done() || is_out_cancelled(draft, &joining) && joining.never_joined()
+    joining.is_done() || (yields || is_out_cancelled(draft, &joining)) && joining.never_joined()
 }
 
 /// Whether the spec now asks for fewer members, or a new member has failed.
@@ -57,9 +62,9 @@ fn is_out_cancelled(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
     draft.replicas() < leader.voters().len() + new.len().max(1) || joining.has_failed(draft)
 }
 
-pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
+pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep, yields: bool) {
     let joining = Joining::new(leader, step, &[]);
-    let is_cancelled = is_out_cancelled(draft, &joining);
+    let is_cancelled = yields || is_out_cancelled(draft, &joining);
     let next = joining.advance(draft, is_cancelled);
     draft.step(Job::ScaleOut(next));
 }

@@ -53,6 +53,7 @@ pub struct Raft {
     /// Learners that do not catch up.
     pub slow: BTreeSet<MemberId>,
     pub is_lag_brief: bool,
+    pub stalled: BTreeSet<MemberId>,
     pub catching_up: BTreeMap<MemberId, crds::catch_up::CatchUp>,
     /// The feature level of the store. 0 means that it was never raised, which equals 1.
     pub feature_level: u32,
@@ -487,6 +488,7 @@ impl Raft {
             ownership: None,
             capacity: None,
             is_disk_high_water: false,
+            is_disk_stalled: self.stalled.contains(&pod.member),
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),
             unknown_key: String::new(),
