@@ -42,10 +42,14 @@ pub enum Counter {
     LogReplays,
     #[display("samples with spilled payloads")]
     Spills,
+    #[display("stalls of healthy disks")]
+    DiskStalls,
+    #[display("of these, with a transfer")]
+    StallTransfers,
 }
 
 impl Counter {
-    pub const ALL: [Counter; 14] = [
+    pub const ALL: [Counter; 16] = [
         Counter::Tasks,
         Counter::FifoTasks,
         Counter::Scenarios,
@@ -60,6 +64,8 @@ impl Counter {
         Counter::RestoreTests,
         Counter::LogReplays,
         Counter::Spills,
+        Counter::DiskStalls,
+        Counter::StallTransfers,
     ];
 }
 

@@ -1,5 +1,6 @@
 //! The three slots of the cluster under test. A replacement puts a new member in a slot.
 
+use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +25,8 @@ const MEMORY_LIMIT: &str = "1GiB";
 const OUTPUT_BYTES_MAX: u64 = 8 << 20;
 
 pub struct Cluster {
+    /// Kept from output that was deleted.
+    stall_lines: RefCell<Vec<String>>,
     pub local: cluster::Cluster,
     /// The index in `local` of the member in each slot.
     pub members: [usize; SLOTS.len()],
@@ -49,6 +52,7 @@ impl Cluster {
             format!("--tokens-dir={}", tokens_dir.display()),
         ];
         Ok(Cluster {
+            stall_lines: RefCell::default(),
             local,
             members: SLOTS,
             volumes: watch::Sender::default(),
@@ -157,6 +161,7 @@ impl Cluster {
 
     /// Deletes a member that has exited, with its volume, and makes a new member a voter in its place.
     pub async fn replace(&mut self, slot: Slot) -> Result<()> {
+        self.keep_stall_lines(self.members[slot]);
         self.local.remove(self.members[slot])?;
         fs::remove_dir_all(&self.volumes.borrow()[slot])?;
         self.add(slot)?;
@@ -191,13 +196,35 @@ impl Cluster {
 
     /// Keeps the members' output bounded. They append, so a file can be truncated while it is open.
     pub fn rotate_output(&self) -> Result<()> {
-        for path in self.members.map(|index| self.local.log_file(index)) {
+        for index in self.members {
+            let path = self.local.log_file(index);
             if fs::metadata(&path)?.len() > OUTPUT_BYTES_MAX {
+                self.keep_stall_lines(index);
                 fs::copy(&path, path.with_extension("log.1"))?;
                 fs::File::create(&path)?;
             }
         }
         Ok(())
+    }
+
+    /// Returns how often a member took its disk for stalled, and how often it then transferred leadership. Call it once.
+    pub fn count_stalls(&self) -> (u64, u64) {
+        self.members
+            .into_iter()
+            .for_each(|index| self.keep_stall_lines(index));
+        let lines = self.stall_lines.take();
+        let count = |text| lines.iter().filter(|it| it.contains(text)).count() as u64;
+        (count("storage::watchdog"), count("transferred leadership"))
+    }
+
+    fn keep_stall_lines(&self, index: usize) {
+        let output = self.local.log(index);
+        let lines = output
+            .lines()
+            .filter(|it| it.contains("the disk is stalled"));
+        self.stall_lines
+            .borrow_mut()
+            .extend(lines.map(String::from));
     }
 
     /// Copies the output of the current members to this directory.

@@ -72,6 +72,9 @@ pub async fn run(
         _ = terminate.recv() => Err(anyhow!("terminated")),
     };
     failures.extend(ended.err());
+    let (stalls, transfers) = driver.cluster.count_stalls();
+    journal.count(Counter::DiskStalls, stalls);
+    journal.count(Counter::StallTransfers, transfers);
     failures.extend(driver.cluster.save_output(&options.report_dir).err());
     Ok(failures)
 }
