@@ -9,6 +9,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::bucket::inventory;
 use crate::bucket::keys::{self, KEY_FILE};
 use crate::checks::{Invariant, Violation};
 use crate::faults::Faults;
@@ -22,9 +23,7 @@ use crate::timeline::{Milestone, reach, say};
 use crate::user::{record_origin, require_entry, seconds};
 use crate::workload::NAMESPACES;
 
-/// Each new shipper waits for a lost key, and the operator can spend four minutes on turns that are too short for
-/// that. `BackupReady` follows the repair a minute later.
-const REPAIR_TIMEOUT: Duration = Duration::from_mins(10);
+const REPAIR_TIMEOUT: Duration = Duration::from_mins(5);
 /// A flaky bucket applies a write this late. A recovery would take that for a live store.
 const LATE_WRITES: Duration = Duration::from_secs(20);
 
@@ -40,6 +39,12 @@ pub enum Accident {
     OldVolumesReturn,
     /// The same with all its objects, as when a hibernated site wakes.
     OldSiteWakes,
+    /// The destination is changed by hand, and the manifest keeps the old one.
+    DestinationEdited,
+    /// After a recovery, the user lists the new store in `ignorePredecessors` instead of the old one.
+    WrongPredecessorListed,
+    /// Recovered stores are lost as soon as they are Ready.
+    LostAgainAtOnce,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,6 +84,14 @@ impl Recreation<'_> {
             Accident::EndOfLogLost => self.lose_end_of_log().await,
             Accident::Nothing => self.recover(&self.lose_somehow().await).await,
             Accident::ObjectsRestored => self.restore_objects().await,
+            Accident::DestinationEdited => self.edit_destination().await,
+            Accident::WrongPredecessorListed => self.list_wrong_predecessor().await,
+            Accident::LostAgainAtOnce => {
+                for _ in 0..pick(&[2, 2, 3, 10]) {
+                    self.recover(&self.lose_somehow().await).await?;
+                }
+                Ok(End::Serving)
+            }
             Accident::OldVolumesReturn | Accident::OldSiteWakes => {
                 let first = self.lose_somehow().await;
                 self.recover(&first).await?;
@@ -94,17 +107,61 @@ impl Recreation<'_> {
         }
     }
 
-    async fn damage_bucket(&self, accident: Accident) -> Result<End, Violation> {
-        let (bucket, backups) = (
-            self.store.bucket(),
-            format!("{}/backups", self.store.bucket_dir()),
-        );
+    async fn settle(&self) -> Result<(), Violation> {
         if !self.faults.is_quiet {
             self.faults.healing.cancelled().await;
         }
         self.within_timeout("settled", || self.store.is_settled())
             .await?;
         sleep(Duration::from_secs(30)).await;
+        Ok(())
+    }
+
+    async fn edit_destination(&self) -> Result<End, Violation> {
+        self.settle().await?;
+        // The inventory tracks one directory for each incarnation.
+        inventory::damaged(&self.store.bucket_dir().into());
+        let reverts = fastrand::bool();
+        self.ship_to("s3://backups/elsewhere").await?;
+        if !reverts {
+            self.lose_somehow().await;
+            return self.stall().await;
+        }
+        self.ship_to(text(&self.spec, "/backup/destination/url"))
+            .await?;
+        self.recover(&self.lose_somehow().await).await
+    }
+
+    async fn ship_to(&self, url: &str) -> Result<(), Violation> {
+        say!("the user sets the destination to {url}");
+        self.store
+            .edit(json!({"backup": {"destination": {"url": url}}}));
+        let is_used = || text(&self.store.condition("BackupReady"), "/message").contains(url);
+        self.store
+            .expect("used the destination", RECOVERY_TIMEOUT, is_used)
+            .await?;
+        sleep(seconds(15..30)).await;
+        Ok(())
+    }
+
+    async fn list_wrong_predecessor(&self) -> Result<End, Violation> {
+        self.recover(&self.lose_somehow().await).await?;
+        let own = self.store.object()["status"]["identity"]["clusterId"].clone();
+        say!("the user ignores {own}");
+        self.store
+            .edit(json!({"backup": {"ignorePredecessors": [own]}}));
+        let warns = || self.store.condition("BackupConflict")["status"] == "True";
+        let warned = self.within_timeout("reported its own id", warns).await;
+        warned.map_err(|late| Invariant::Vigilance.broken(late.detail))?;
+        Ok(End::Serving)
+    }
+
+    async fn damage_bucket(&self, accident: Accident) -> Result<End, Violation> {
+        let (bucket, backups) = (
+            self.store.bucket(),
+            format!("{}/backups", self.store.bucket_dir()),
+        );
+        self.settle().await?;
         say!("{accident:?}");
         let before = bucket.under(&backups).await;
         match accident {

@@ -65,9 +65,11 @@ impl Plan {
         if !matches!(self, Plan::Recreate(_)) && fastrand::bool() {
             backup["schedule"] = json!("* * * * *");
         }
-        if let Plan::Recreate(_) = self {
+        if let Plan::Recreate(accident) = self {
             backup["whenRecreated"] = json!("Restore");
-            backup["allowTakeover"] = json!(fastrand::bool());
+            // The destination of a store that allows takeover is immutable.
+            backup["allowTakeover"] =
+                json!(accident != Accident::DestinationEdited && fastrand::bool());
             backup["destination"]["encryptionKeys"] = json!({"name": "keys"});
         }
         let mut spec = json!({
