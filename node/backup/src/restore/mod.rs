@@ -22,7 +22,7 @@ use crate::download::download;
 use crate::error::{Access, Error};
 use crate::heartbeat;
 use crate::layout::{Archive, BackupName};
-use crate::list::{State, backups, complete, written_ms};
+use crate::list::{Listed, State, backups, complete, written_ms};
 use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
 use crate::manifest::Manifest;
 use crate::progress::ProgressReporter;
@@ -183,46 +183,66 @@ pub async fn restore(
 /// Selects the base backup. An unreadable backup is skipped only if it is older than the selected one, because a newer
 /// one may hold data that no other backup has.
 pub async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
-    let is_beyond = |manifest: &Manifest| match source.upto {
-        RecoveryTarget::Latest => false,
-        RecoveryTarget::Index(index) => manifest.log_id.index > index,
-        RecoveryTarget::WallTimeMs(moment_ms) => manifest.wall_time_ms > moment_ms,
+    let Some(name) = &source.backup else {
+        return choose_among(archive, source.upto, backups(archive).await?).await;
     };
-    let field = match source.upto {
+    let manifest = read_manifest(archive, name).await?;
+    match is_beyond(&manifest, source.upto) {
+        true => Err(too_early(&manifest, source.upto)),
+        false => Ok(manifest),
+    }
+}
+
+fn is_beyond(backup: &Manifest, upto: RecoveryTarget) -> bool {
+    match upto {
+        RecoveryTarget::Latest => false,
+        RecoveryTarget::Index(index) => backup.log_id.index > index,
+        RecoveryTarget::WallTimeMs(moment_ms) => backup.wall_time_ms > moment_ms,
+    }
+}
+
+fn too_early(backup: &Manifest, upto: RecoveryTarget) -> Error {
+    let field = match upto {
         RecoveryTarget::WallTimeMs(_) => "time",
         RecoveryTarget::Latest | RecoveryTarget::Index(_) => "index",
     };
-    if let Some(name) = &source.backup {
-        let manifest = read_manifest(archive, name).await?;
-        return match is_beyond(&manifest) {
-            true => Err(Error::invalid(field, at_least(&manifest))),
-            false => Ok(manifest),
-        };
-    }
+    Error::invalid(field, at_least(backup))
+}
+
+pub(crate) async fn choose_among(
+    archive: &Archive,
+    upto: RecoveryTarget,
+    all: Vec<Listed>,
+) -> Result<Manifest, Error> {
+    let mut unreadable = Vec::new();
     let mut oldest = None;
     let mut chosen: Option<Box<Manifest>> = None;
-    for listed in backups(archive).await? {
+    for listed in all {
         match listed.state {
-            State::Complete(manifest) if is_beyond(&manifest) => {
+            State::Complete(manifest) if is_beyond(&manifest, upto) => {
                 oldest.get_or_insert(manifest);
             }
             State::Complete(manifest) => chosen = Some(manifest),
-            State::Unreadable(error) => {
-                let chosen_ms = match &chosen {
-                    Some(chosen) => written_ms(archive, &chosen.name).await?,
-                    None => None,
-                };
-                if written_ms(archive, &listed.name).await? > chosen_ms {
-                    return Err(error);
-                }
-                tracing::warn!(%error, "skipping an older, unreadable backup");
-            }
+            State::Unreadable(error) => unreadable.push((listed.name, error)),
             State::Unfinished { .. } => {}
         }
     }
+    if let Some(example) = unreadable.first().map(|(_, error)| error.to_string()) {
+        let chosen_ms = match &chosen {
+            Some(chosen) => written_ms(archive, &chosen.name).await?,
+            None => None,
+        };
+        let count = unreadable.len();
+        for (name, error) in unreadable {
+            if written_ms(archive, &name).await? > chosen_ms {
+                return Err(error);
+            }
+        }
+        tracing::warn!(count, example, "skipping older, unreadable backups");
+    }
     match (chosen, oldest) {
         (Some(manifest), _) => Ok(*manifest),
-        (None, Some(oldest)) => Err(Error::invalid(field, at_least(&oldest))),
+        (None, Some(oldest)) => Err(too_early(&oldest, upto)),
         (None, None) => Err(Error::Missing {
             object: format!("a backup in {}", archive.name_of(&archive.backups())),
         }),

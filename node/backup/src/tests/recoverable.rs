@@ -209,3 +209,51 @@ async fn a_replay_of_small_segments_does_not_wait_for_each_response() {
         started.elapsed()
     );
 }
+
+#[tokio::test]
+async fn a_repeated_check_makes_a_few_requests_however_many_backups_there_are() {
+    for archived in [0, 60] {
+        let (inner, snapshot) = (Arc::new(InMemory::new()), cut("a", 0));
+        let plain = bucket_over(inner.clone());
+        for number in 0..89 {
+            let tier = if number < archived {
+                "archived"
+            } else {
+                "available"
+            };
+            backed_up(&plain, &snapshot, &format!("{tier}-{number}")).await;
+        }
+        let shipped = ship(&plain, 10).await;
+        let requests = Arc::new(std::sync::atomic::AtomicUsize::new(0));
+        let counted = requests.clone();
+        let archive = ours(&bucket_over(FaultyStore::new(
+            inner,
+            move |access, path| {
+                counted.fetch_add(1, Relaxed);
+                match access == crate::error::Access::Read && path.as_ref().contains("archived") {
+                    true => Fault::Forbidden,
+                    false => Fault::Fine,
+                }
+            },
+        )));
+        let mut check = Check::default();
+        check.run(&archive, &shipped).await.unwrap();
+        let first = requests.swap(0, Relaxed);
+        check.run(&archive, &shipped).await.unwrap();
+        let second = requests.load(Relaxed);
+        println!("with {archived} archived backups: {first} requests, then {second}");
+        assert!(second * 10 < first);
+
+        // A backup that was unfinished at one check counts at the next.
+        let newer = backed_up(&plain, &cut("b", 9), "newer").await;
+        let manifest = archive.manifest(&newer.name);
+        plain.delete(&manifest).await.unwrap();
+        check.run(&archive, &shipped).await.unwrap();
+        plain.put(&manifest, newer.encode().into()).await.unwrap();
+        plain
+            .delete(&archive.part(&newer.name, &newer.parts[0].name))
+            .await
+            .unwrap();
+        assert!(check.run(&archive, &shipped).await.is_err());
+    }
+}
