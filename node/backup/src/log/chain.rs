@@ -124,6 +124,15 @@ pub async fn start(
     let ended = ended.or(complete.last().map(end_of));
     let name = BackupName::of_chain;
     let start = back_up(archive, ended, &complete, chain_backup, name, take_snapshot).await?;
+    // A store's first scheduled backup may have completed meanwhile, and no log follows it either.
+    let gap_from = match gap_from {
+        None => self::complete(archive)
+            .await?
+            .first()
+            .map(end_of)
+            .filter(|it| it.last < start.end.last),
+        known => known,
+    };
     Ok(start.leaving_gap(gap_from))
 }
 
