@@ -30,7 +30,7 @@ pub mod layout;
 pub mod list;
 pub mod log;
 pub mod manifest;
-mod names;
+pub mod names;
 pub mod parts;
 pub mod predecessors;
 pub mod progress;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::error::Error;
+use crate::layout::Archive;
 use crate::tip::Tip;
 use limits::BACKUP_CLAIM_BYTES_MAX;
 
@@ -26,6 +27,9 @@ pub struct Record {
     /// The stores with this name that it was restored from, with their tips at the time.
     #[serde(default)]
     pub from: BTreeMap<String, Vec<Tip>>,
+    /// The location that the store has left this bucket for. A search by the store itself removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<String>,
 }
 
 pub struct Listed {
@@ -68,6 +72,20 @@ pub async fn write(
 ) -> Result<(), Error> {
     let json = serde_json::to_vec(record).expect("a record is valid JSON");
     bucket.renew(&path(store, cluster_id), json.into()).await
+}
+
+/// Notes in the store's record that its newer data is at another location.
+pub async fn mark_moved(Archive { bucket, lineage }: &Archive, to: &str) -> Result<(), Error> {
+    for (id, Listed { store, .. }) in list(bucket).await? {
+        if id == lineage.cluster_id {
+            let record = Record {
+                moved_to: Some(to.into()),
+                ..read(bucket, &store, &id).await?
+            };
+            write(bucket, &store, &id, &record).await?;
+        }
+    }
+    Ok(())
 }
 
 fn path(store: &str, cluster_id: &str) -> Path {

@@ -36,19 +36,17 @@ impl Destination {
         if let Some(store) = host::provided::<Store>() {
             return Ok(Bucket::new(store, prefix, &self.url).with_keys(self.keys()));
         }
+        let given = self.variables(credentials).await?;
         let store = match &location {
             Location::S3 { bucket } => {
-                let given = credentials.variables(&S3).await?;
                 let given = match credentials {
                     Credentials::Environment => profile::with_defaults(given)?,
                     Credentials::Directory(_) => given,
                 };
                 self.s3(bucket, &given).await?
             }
-            Location::Gcs { bucket } => self.gcs(bucket, &credentials.variables(&GOOGLE).await?)?,
-            Location::Azure { container } => {
-                self.azure(container, &credentials.variables(&AZURE).await?)?
-            }
+            Location::Gcs { bucket } => self.gcs(bucket, &given)?,
+            Location::Azure { container } => self.azure(container, &given)?,
             Location::Directory(dir) => {
                 let opened = LocalFileSystem::new_with_prefix(dir);
                 let opened = opened.map_err(|error| unusable("url", &error))?;
@@ -57,8 +55,35 @@ impl Destination {
             }
         };
         let mut bucket = Bucket::new(store, prefix, &self.url).with_keys(self.keys());
+        bucket.location = self.location();
         bucket.has_empty_directories = matches!(location, Location::Azure { .. });
         Ok(bucket)
+    }
+
+    /// Returns the settings that `connect` would read from the credentials now.
+    pub async fn variables(&self, credentials: &Credentials) -> Result<Variables, Error> {
+        match self.parse()?.0 {
+            Location::S3 { .. } => credentials.variables(&S3).await,
+            Location::Gcs { .. } => credentials.variables(&GOOGLE).await,
+            Location::Azure { .. } => credentials.variables(&AZURE).await,
+            Location::Directory(_) => Ok(Variables::default()),
+        }
+    }
+
+    /// Names the place of the objects, whatever the credentials and keys.
+    pub fn location(&self) -> String {
+        let parts = [
+            Some(&self.url),
+            self.account.as_ref(),
+            self.endpoint.as_ref(),
+        ];
+        Vec::from_iter(
+            parts
+                .into_iter()
+                .flatten()
+                .map(|it| it.trim_end_matches('/')),
+        )
+        .join(" at ")
     }
 
     pub fn keys(&self) -> Keys {

@@ -36,6 +36,8 @@ pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     /// The destination's URL as the user gave it, for messages.
     url: String,
+    /// See `Destination::location`.
+    pub(crate) location: String,
     pub(super) keys: Keys,
     /// Timeout for one request, including retries.
     pub(super) timeout: Duration,
@@ -80,9 +82,11 @@ impl From<ObjectMeta> for ObjectInfo {
 impl Bucket {
     /// `url` names bucket and prefix in errors.
     pub fn new(store: Arc<dyn ObjectStore>, prefix: Path, url: impl Into<String>) -> Bucket {
+        let url = url.into();
         Bucket {
+            location: url.clone(),
             store: Arc::new(PrefixStore::new(store, prefix)),
-            url: url.into(),
+            url,
             keys: Keys::default(),
             timeout: REQUEST_TIMEOUT,
             has_empty_directories: false,

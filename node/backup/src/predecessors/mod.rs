@@ -150,6 +150,7 @@ impl Search<'_> {
         let record = Record {
             incarnation: own.incarnation,
             from: sources.into_iter().take(SOURCES_MAX).collect(),
+            moved_to: None,
         };
         let is_due =
             |(_, at_ms): &(Record, u64)| host::unix_ms().abs_diff(*at_ms) >= RENEW_AFTER_MS;

@@ -62,6 +62,14 @@ impl Namesake {
     pub fn problem(&self) -> Option<String> {
         let latest = self.incarnation();
         Some(match (self.record(), &self.backup) {
+            (
+                Some(Record {
+                    moved_to: Some(to), ..
+                }),
+                _,
+            ) => {
+                format!("it has moved to {to}, so set spec.backup.destination to that")
+            }
             (_, Ok(Some(backup))) if backup.lineage.incarnation == latest => return None,
             (_, Ok(Some(backup))) => format!(
                 "its incarnation {latest} has no backup, so the newest data is that of {}",
@@ -121,11 +129,15 @@ impl Search<'_> {
         id: &str,
         recorded_ms: Option<u64>,
     ) -> Result<Option<Namesake>, Error> {
-        let record = match recorded_ms {
+        let mut record = match recorded_ms {
             Some(at_ms) => Some((names::read(bucket, self.store, id).await?, at_ms)),
             None => None,
         };
-        let backup = match latest_backup(bucket, id).await {
+        if let Some((record, _)) = record.as_mut().filter(|_| !self.is_own(id)) {
+            // The old bucket was copied here, or both locations name the same one.
+            record.moved_to.take_if(|to| *to == bucket.location);
+        }
+        let backup = match latest_backup(bucket, id, record.is_some()).await {
             Err(error) if error.is_final_or_forbidden() => Err(error.to_string()),
             backup => Ok(backup?),
         };
@@ -143,10 +155,19 @@ impl Search<'_> {
     }
 }
 
-async fn latest_backup(bucket: &Bucket, cluster_id: &str) -> Result<Option<Manifest>, Error> {
+/// Old backups may be archived, and each costs a request. But without a record, only an old one shows a copied bucket.
+async fn latest_backup(
+    bucket: &Bucket,
+    cluster_id: &str,
+    newest_first: bool,
+) -> Result<Option<Manifest>, Error> {
     for archive in incarnations(bucket, cluster_id).await? {
         let mut unreadable = None;
-        for name in bucket.dirs(&archive.backups()).await? {
+        let mut names = bucket.dirs(&archive.backups()).await?;
+        if newest_first {
+            names.reverse();
+        }
+        for name in names {
             let Ok(name) = BackupName::parse(&name) else {
                 continue;
             };

@@ -20,7 +20,7 @@ use crate::layout::lineage;
 use crate::manifest::Manifest;
 use crate::predecessors::Search;
 use crate::restore::reservations::reserve;
-use crate::standby::liveness::{Liveness, beat, watch};
+use crate::standby::liveness::{Liveness, watch};
 
 /// A bucket whose clock advances with each write.
 struct History(tempfile::TempDir, Cell<u64>);
@@ -300,7 +300,7 @@ async fn silence_needs_two_minutes_of_successful_reads_and_any_write_ends_it() {
                 .put(&archive.segment(index), "".into())
                 .await
                 .unwrap(),
-            false => drop(beat(&archive, 0, &mut Default::default()).await.unwrap()),
+            false => crate::heartbeat::write(&archive, 0).await.unwrap(),
         };
         write(1).await;
         let (is_down, liveness) = (Cell::new(false), Cell::new(Liveness::Unknown));
@@ -326,4 +326,19 @@ async fn silence_needs_two_minutes_of_successful_reads_and_any_write_ends_it() {
         };
         tokio::join!(watch(connect, CLUSTER, |now| liveness.set(now)), script);
     }
+}
+
+#[tokio::test]
+async fn a_store_that_has_moved_is_not_recovered_here_unless_it_returns() {
+    let history = History::new();
+    history.back_up("a", 2, "demo-peers.shop");
+    history.record("a", "demo", 2);
+    let (bucket, lineage) = (history.bucket(), lineage("a", 2).unwrap());
+    let archive = crate::layout::Archive { bucket, lineage };
+    for (to, found) in [("file:///bucket", "a"), ("s3://elsewhere", "a?")] {
+        crate::names::mark_moved(&archive, to).await.unwrap();
+        assert_eq!(history.found().await, found, "{to}");
+    }
+    assert_eq!(history.search(Some("a"), &[]).await.unwrap(), "");
+    assert_eq!(history.found().await, "a");
 }
