@@ -2856,6 +2856,9 @@ spec:
                       - round
                       - state
                       type: object
+                    diskStalled:
+                      description: True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+                      type: boolean
                     health:
                       description: Health of the member, as reported by itself or by the leader.
                       enum:
@@ -2876,8 +2879,8 @@ spec:
                       type: integer
                     lostSince:
                       description: |-
-                        Since when the leader has reported the member down, or its volume has been missing. Not set while the member is
-                        healthy or there is no leader.
+                        Since when the leader has reported the member down or too slow, or its volume has been missing or stalled. Not set
+                        while the member is healthy or there is no leader.
                       format: date-time
                       type: string
                     node:
@@ -3137,6 +3140,9 @@ spec:
                   alive:
                     default: false
                     description: Whether it was seen writing. This cluster then never takes over from it.
+                    type: boolean
+                  awaitsBackup:
+                    description: Whether this cluster has yet to write its first backup. Until then it is not Ready.
                     type: boolean
                   clusterId:
                     description: Cluster ID of the predecessor.
@@ -4053,7 +4059,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               errors:
-                description: The first 50 queues and schedules that the store has rejected.
+                description: The first 50 queues and schedules that the store has rejected, or that have to wait.
                 items:
                   properties:
                     kind:
@@ -4063,7 +4069,7 @@ spec:
                       - Schedule
                       type: string
                     message:
-                      description: Why the store has rejected it.
+                      description: Why it is not applied.
                       maxLength: 4096
                       type: string
                     name:
@@ -4109,6 +4115,13 @@ spec:
                 maximum: 9007199254740991
                 minimum: -9007199254740991
                 type: integer
+              pausedSchedules:
+                description: The declared schedules that are paused, by the spec or by hand.
+                items:
+                  maxLength: 1024
+                  type: string
+                maxItems: 10000
+                type: array
               revoked:
                 description: Whether the schedules have been paused, because this object no longer owns the store namespace.
                 type: boolean

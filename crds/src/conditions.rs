@@ -275,6 +275,10 @@ string_enum! {
         LogNotShipped,
         /// A recovery from the bucket would fail.
         NotRecoverable,
+        /// The store cannot write its heartbeat, so a recovery could take it for lost.
+        HeartbeatFailing,
+        /// A recovered store serves, but could not be recovered again yet.
+        WaitingForBackup,
 
         // BackupVerified.
         /// The last restore test passed.
@@ -311,6 +315,8 @@ string_enum! {
         Applied,
         /// The store has rejected the items in `status.errors`. They are retried every minute.
         ItemsRejected,
+        /// The items in `status.errors` have to wait, usually for a queue to drain. All others are applied.
+        ItemsWaiting,
         /// The TaskStoreCluster does not exist, or the operator does not watch its namespace.
         ClusterNotFound,
         /// The store namespace belongs to another Kubernetes namespace. See `spec.grants` of the cluster.
@@ -405,6 +411,8 @@ string_enum! {
         // BackupConflict.
         /// The bucket has a predecessor whose data this store lacks.
         PredecessorFound,
+        /// `backup.ignorePredecessors` lists this store, so a recovery would not choose it.
+        OwnIdIgnored,
         /// A recreated cluster has recovered this store's data, and both are serving.
         Superseded,
 
@@ -458,7 +466,7 @@ impl Reason {
             | NotGranted | StoreTooOld | ServedElsewhere | RulesCount | RulesTooEarly | RulesRefused
             | KeysUnread | RulesWaitForPods | QuotasApplied | QuotasPending | QuotasRejected
             | WithinLimits | NamespaceFull | WithinRange | Growing | AtMaximum | GrowthFailed
-            | AboveMaximum | LimitOverridden
+            | AboveMaximum | LimitOverridden | HeartbeatFailing | WaitingForBackup | ItemsWaiting | OwnIdIgnored
             | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
             | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped

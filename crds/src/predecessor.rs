@@ -45,6 +45,9 @@ pub struct ChosenPredecessor {
     /// Whether it was seen writing. This cluster then never takes over from it.
     #[serde(default)]
     pub alive: bool,
+    /// Whether this cluster has yet to write its first backup. Until then it is not Ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_backup: bool,
 }
 
 /// The last search for predecessors.

@@ -2792,6 +2792,9 @@ spec:
                     default: false
                     description: Whether it was seen writing. This cluster then never takes over from it.
                     type: boolean
+                  awaitsBackup:
+                    description: Whether this cluster has yet to write its first backup. Until then it is not Ready.
+                    type: boolean
                   clusterId:
                     description: Cluster ID of the predecessor.
                     maxLength: 63

@@ -401,7 +401,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               errors:
-                description: The first 50 queues and schedules that the store has rejected.
+                description: The first 50 queues and schedules that the store has rejected, or that have to wait.
                 items:
                   properties:
                     kind:
@@ -411,7 +411,7 @@ spec:
                       - Schedule
                       type: string
                     message:
-                      description: Why the store has rejected it.
+                      description: Why it is not applied.
                       maxLength: 4096
                       type: string
                     name:
@@ -457,6 +457,13 @@ spec:
                 maximum: 9007199254740991
                 minimum: -9007199254740991
                 type: integer
+              pausedSchedules:
+                description: The declared schedules that are paused, by the spec or by hand.
+                items:
+                  maxLength: 1024
+                  type: string
+                maxItems: 10000
+                type: array
               revoked:
                 description: Whether the schedules have been paused, because this object no longer owns the store namespace.
                 type: boolean

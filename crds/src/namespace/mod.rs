@@ -137,10 +137,15 @@ pub struct TaskStoreNamespaceStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_config_map: Option<String>,
 
-    /// The first 50 queues and schedules that the store has rejected.
+    /// The first 50 queues and schedules that the store has rejected, or that have to wait.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = ERRORS_MAX))]
     pub errors: Vec<ItemError>,
+
+    /// The declared schedules that are paused, by the spec or by hand.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = INVENTORY_MAX))]
+    pub paused_schedules: Vec<String>,
 
     /// The queues and schedules that this object manages, and the last 1,000 that it has removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -189,7 +194,7 @@ pub struct ItemError {
     pub kind: ItemKind,
     /// Name of the queue or schedule.
     pub name: String,
-    /// Why the store has rejected it.
+    /// Why it is not applied.
     pub message: String,
 }
 

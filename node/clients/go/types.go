@@ -644,6 +644,9 @@ type Schedule struct {
 	// Id of that task: the schedule name, a dash and last_ms.
 	LastID string
 
+	// The TaskStoreNamespace that paused the schedule. Empty if it was paused by hand.
+	PausedBy string
+
 	// Payload of the task that each tick creates.
 	RawPayload []byte
 }
@@ -663,6 +666,7 @@ func readSchedule(w *v1.Schedule) (m Schedule) {
 	m.NextAt = time.Time(w.NextMs)
 	m.LastAt = time.Time(w.LastMs)
 	m.LastID = w.LastID
+	m.PausedBy = w.PausedBy
 	return m
 }
 

@@ -44,6 +44,8 @@ pub const RECORD_OVERHEAD_BYTES: usize = 128;
 /// Schedules per store.
 pub const SCHEDULES_MAX: usize = 100_000;
 pub const SCHEDULE_PAYLOAD_BYTES_MAX: usize = 64 << 10;
+/// Fits the kind, namespace and name of a Kubernetes object.
+pub const SCHEDULE_PAUSED_BY_BYTES_MAX: usize = 512;
 /// The shortest schedule interval.
 pub const SCHEDULE_EVERY_MS_MIN: u64 = 1_000;
 /// Retry delay for a scheduled task that a full store could not create.

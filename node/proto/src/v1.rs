@@ -909,7 +909,7 @@ pub struct FindPredecessorsRequest {
     /// Cluster ids to leave out.
     #[prost(string, repeated, tag = "3")]
     pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The store is about to start empty, so a member without data writes its record too.
+    /// The store is about to start, so a member that does not run Raft yet writes its record too.
     #[prost(bool, tag = "4")]
     pub starts_empty: bool,
     /// The caller reads `Predecessor.problem`. Otherwise such a predecessor fails the call.
@@ -1031,6 +1031,13 @@ pub struct ShipLogRequest {
     /// Also writes a heartbeat every 30 s, so that a recovery can tell an idle store from a lost one.
     #[prost(bool, tag = "3")]
     pub heartbeat: bool,
+    /// How long shipping has been failing on other members. It shortens this member's wait for a missing key.
+    #[prost(uint64, tag = "4")]
+    pub failing_for_ms: u64,
+    /// Without `destination`: where another member ships from now on. A member that had another destination marks that one
+    /// as outdated, while it still has the credentials.
+    #[prost(message, optional, tag = "5")]
+    pub moved_to: ::core::option::Option<BackupDestination>,
 }
 impl ::prost::Name for ShipLogRequest {
     const NAME: &'static str = "ShipLogRequest";
@@ -1078,6 +1085,9 @@ pub struct LogShipped {
     /// Why a restore from the bucket would fail. The member checks that every two minutes, and when its keys change.
     #[prost(string, tag = "11")]
     pub unrecoverable: ::prost::alloc::string::String,
+    /// Why the last heartbeats failed. Empty after a single failure.
+    #[prost(string, tag = "12")]
+    pub heartbeat_problem: ::prost::alloc::string::String,
 }
 impl ::prost::Name for LogShipped {
     const NAME: &'static str = "LogShipped";
@@ -1175,7 +1185,7 @@ pub struct ApplyNamespaceRequest {
     /// Only checks the items, and reports what would change.
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
-    /// Who declared the items, for the audit log.
+    /// Who declared the items, for the audit log and `Schedule.paused_by`.
     #[prost(string, tag = "4")]
     pub caller: ::prost::alloc::string::String,
 }
@@ -1245,9 +1255,15 @@ pub struct AppliedItem {
     /// In words. Empty if the store already matched.
     #[prost(string, repeated, tag = "1")]
     pub changes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Why the item was rejected.
+    /// Why the item was not applied.
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    /// The item is valid, and only has to wait. It holds up no other.
+    #[prost(bool, tag = "3")]
+    pub waits: bool,
+    /// The item is a schedule, which is paused or will be.
+    #[prost(bool, tag = "4")]
+    pub paused: bool,
 }
 impl ::prost::Name for AppliedItem {
     const NAME: &'static str = "AppliedItem";
@@ -4734,6 +4750,9 @@ pub struct Schedule {
     /// Id of that task: the schedule name, a dash and last_ms.
     #[prost(string, tag = "11")]
     pub last_id: ::prost::alloc::string::String,
+    /// The TaskStoreNamespace that paused the schedule. Empty if it was paused by hand.
+    #[prost(string, tag = "12")]
+    pub paused_by: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Schedule {
     const NAME: &'static str = "Schedule";
@@ -4791,6 +4810,9 @@ pub struct SetScheduleRequest {
     /// Pause the schedule. Ticks missed while it is paused are not caught up.
     #[prost(bool, tag = "8")]
     pub paused: bool,
+    /// Set by the operator, with `paused`. The TaskStoreNamespace that declares the schedule next will resume it.
+    #[prost(string, tag = "9")]
+    pub paused_by: ::prost::alloc::string::String,
 }
 impl ::prost::Name for SetScheduleRequest {
     const NAME: &'static str = "SetScheduleRequest";

@@ -24,13 +24,14 @@ pub const CRON_MACROS: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 /// Fields that come from the command line or a map key, or that apply only to a single task.
-const NOT_IN_SCHEDULE: [&str; 6] = [
+const NOT_IN_SCHEDULE: [&str; 7] = [
     "namespace",
     "name",
     "id",
     "needs_success",
     "not_before_ms",
     "parent",
+    "paused_by",
 ];
 /// Stands for 0 in queue settings, where a literal 0 could be misread as "allow none".
 const DEFAULT: &str = "default";

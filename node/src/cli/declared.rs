@@ -61,11 +61,11 @@ impl Store for Session {
             }) => {
                 let get = v1::GetQueueRequest { namespace, queue };
                 let change = |current: &mut v1::QueueRules| *current = rules.unwrap_or_default();
-                Object::Queue(client.update_queue(get, change).await?)
+                Object::Queue(client.update_queue(get, change).await?.into())
             }
-            Write::PauseQueue(it) => Object::Queue(client.pause_queue(it).await?),
-            Write::ResumeQueue(it) => Object::Queue(client.resume_queue(it).await?),
-            Write::SetSchedule(it) => Object::Schedule(client.set_schedule(*it).await?),
+            Write::PauseQueue(it) => Object::Queue(client.pause_queue(it).await?.into()),
+            Write::ResumeQueue(it) => Object::Queue(client.resume_queue(it).await?.into()),
+            Write::SetSchedule(it) => Object::Schedule(client.set_schedule(*it).await?.into()),
             Write::DeleteSchedule(it) => client.delete_schedule(it).await.map(|_| Object::None)?,
         })
     }
@@ -77,8 +77,8 @@ pub fn print_changes(store: &Session, item: &Item, plan: &Plan) {
         changes => changes.iter().for_each(|it| println!("{item}: {it}")),
     };
     match &plan.object {
-        Object::Queue(queue) => store.print(queue, |_| print()),
-        Object::Schedule(schedule) => store.print(schedule, |_| print()),
+        Object::Queue(queue) => store.print(&**queue, |_| print()),
+        Object::Schedule(schedule) => store.print(&**schedule, |_| print()),
         Object::None => {}
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crds::TaskStoreNamespace;
 use crds::destination::Lineage;
 use crds::namespace::{
-    Entry, ItemKind, REMOVED_MAX, TaskStoreNamespaceSpec as Spec,
+    Entry, ItemError, ItemKind, REMOVED_MAX, TaskStoreNamespaceSpec as Spec,
     TaskStoreNamespaceStatus as Status,
 };
 use settings::{PAUSED, Values};
@@ -127,12 +127,21 @@ pub fn begin(spec: &Spec, status: &mut Status, goal: &Goal, changing: &[&str]) {
     }
 }
 
-/// Records that the store matches all items.
-pub fn finish(spec: &Spec, status: &mut Status, goal: &Goal) {
-    status.revoked = *goal == Goal::Pause;
+/// Records that the store matches all items but those that are `waiting`.
+pub fn finish(spec: &Spec, status: &mut Status, goal: &Goal, waiting: &[ItemError]) {
+    status.revoked = *goal == Goal::Pause && waiting.is_empty();
     if let Goal::Apply(lineage) = goal {
-        let (mut entries, others) = entries(spec, status);
-        entries.extend(others.into_iter().take(REMOVED_MAX).map(|it| Entry {
+        let waits = |entry: &Entry| waiting.iter().any(|it| (it.kind, &*it.name) == id(entry));
+        let ((mut entries, others), known) = (entries(spec, status), by_id(status));
+        for entry in entries.iter_mut().filter(|it| waits(it)) {
+            entry.paused |= known.get(&id(entry)).is_some_and(|it| it.paused);
+        }
+        let (kept, removed): (Vec<_>, _) = others.into_iter().partition(waits);
+        entries.extend(kept.into_iter().map(|it| Entry {
+            removed: false,
+            ..it
+        }));
+        entries.extend(removed.into_iter().take(REMOVED_MAX).map(|it| Entry {
             removed: true,
             paused: false,
             ..it

@@ -16,6 +16,7 @@ mod clusters;
 mod decide;
 mod inventory;
 mod reconcile;
+mod results;
 mod status;
 #[cfg(test)]
 mod tests;

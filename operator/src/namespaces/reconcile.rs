@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::conditions::get;
-use crds::namespace::ItemError;
 use crds::{ConditionType, MemberId, Reason, TaskStoreNamespace, TaskStoreNamespaceStatus};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
@@ -17,6 +16,7 @@ use super::ca::{self, Secrets};
 use super::clusters::Clusters;
 use super::decide::{Decision, cluster_of, decide, not_granted};
 use super::inventory::{self, Goal};
+use super::results::Results;
 use super::status::{State, report};
 use crate::clients::calls::with_timeout;
 use crate::clients::objects::Namespace;
@@ -109,33 +109,40 @@ struct Pass<'a> {
 impl Pass<'_> {
     async fn pursue(&mut self, goal: &Goal, leader: Option<MemberId>) -> Result<State> {
         let items = inventory::items(&self.resource.spec, &self.status, goal);
-        let checked = match self.send(leader, &items, true).await {
-            Ok(checked) => checked,
+        let mut results = match self.send(leader, &items, true).await {
+            Ok(results) => results,
             Err(state) => return Ok(state),
         };
-        let changing = items
-            .iter()
-            .zip(&checked)
-            .filter(|(_, it)| !it.changes.is_empty());
-        let changing = Vec::from_iter(changing.map(|(item, _)| item.name.as_str()));
-        if !changing.is_empty() {
+        if !results.is_rejected && !results.changed.is_empty() {
+            let changing = Vec::from_iter(results.changed.iter().map(|(name, _)| name.as_str()));
             inventory::begin(&self.resource.spec, &mut self.status, goal, &changing);
             self.save().await?;
-            if let Err(state) = self.send(leader, &items, false).await {
-                return Ok(state);
+            results = match self.send(leader, &items, false).await {
+                Ok(results) => results,
+                Err(state) => return Ok(state),
+            };
+            let changes = Vec::from_iter(results.changed.iter().map(|(_, text)| text.as_str()));
+            if !changes.is_empty() {
+                self.ctx.events.applied(&self.resource, changes.join("; "));
             }
         }
-        inventory::finish(&self.resource.spec, &mut self.status, goal);
-        Ok(State::Applied)
+        if results.is_rejected {
+            return Ok(State::Rejected(results.errors));
+        }
+        inventory::finish(&self.resource.spec, &mut self.status, goal, &results.errors);
+        self.status.paused_schedules = results.paused;
+        Ok(match results.errors.is_empty() {
+            true => State::Applied,
+            false => State::ItemsWaiting(results.errors),
+        })
     }
 
-    /// Fails unless the store accepts every item.
     async fn send(
         &self,
         leader: Option<MemberId>,
         items: &[v1::DeclaredItem],
         dry_run: bool,
-    ) -> Result<Vec<v1::AppliedItem>, State> {
+    ) -> Result<Results, State> {
         let (key, name) = (cluster_of(&self.resource), self.resource.name_any());
         let store = format!("TaskStoreCluster {}/{}", key.0, key.1);
         let unavailable = || State::Unavailable(format!("waiting for the leader of {store}"));
@@ -161,32 +168,7 @@ impl Pass<'_> {
             }
             _ => unavailable(),
         });
-        let results = results?.into_inner().items;
-        let (mut errors, mut changes) = (Vec::new(), Vec::new());
-        for (item, result) in items.iter().zip(&results) {
-            let (kind, name, message) = (
-                inventory::kind(item),
-                item.name.clone(),
-                result.error.clone(),
-            );
-            if !result.changes.is_empty() {
-                changes.push(format!("{kind} {name}: {}", result.changes.join(", ")));
-            }
-            if !message.is_empty() {
-                errors.push(ItemError {
-                    kind,
-                    name,
-                    message,
-                });
-            }
-        }
-        if !errors.is_empty() {
-            return Err(State::Rejected(errors));
-        }
-        if !dry_run && !changes.is_empty() {
-            self.ctx.events.applied(&self.resource, changes.join("; "));
-        }
-        Ok(results)
+        Ok(Results::of(items, results?.into_inner().items))
     }
 
     /// Writes the status if it differs. Fails if the resource has changed.

@@ -14,6 +14,8 @@ pub enum State {
     /// The store did not respond, which says nothing about the items.
     Unavailable(String),
     Rejected(Vec<ItemError>),
+    /// All other items are applied.
+    ItemsWaiting(Vec<ItemError>),
 }
 
 /// `ca_problem` is why the CA could not be published. It is reported if there is nothing else to report.
@@ -30,11 +32,18 @@ pub fn report(
     }
     status.errors.clear();
     let (kstatus, reason, message) = match (state, ca_problem) {
-        (State::Rejected(mut errors), _) => {
-            let message = summary(&errors);
-            errors.truncate(ERRORS_MAX);
-            status.errors = errors;
-            (Kstatus::Stalled, Reason::ItemsRejected, message)
+        (State::Rejected(errors), _) => (
+            Kstatus::Stalled,
+            Reason::ItemsRejected,
+            set_errors(status, errors),
+        ),
+        (State::ItemsWaiting(errors), _) => {
+            let kstatus = if has_waited(status, now) {
+                Kstatus::Stalled
+            } else {
+                Kstatus::InProgress
+            };
+            (kstatus, Reason::ItemsWaiting, set_errors(status, errors))
         }
         (State::Waiting(reason @ Reason::NotGranted, message), _) if has_waited(status, now) => {
             (Kstatus::Stalled, reason, message)
@@ -49,8 +58,13 @@ pub fn report(
         },
         (State::Suspended(reason, message), None) => (Kstatus::Current, reason, message),
         (State::Applied, None) => {
-            let message = "the store has the declared queues and schedules";
-            (Kstatus::Current, Reason::Applied, message.to_owned())
+            let mut message = "the store has the declared queues and schedules".to_owned();
+            match &status.paused_schedules[..] {
+                [] => {}
+                [only] => message += &format!("; schedule {only} is paused"),
+                all => message += &format!("; {} schedules are paused", all.len()),
+            }
+            (Kstatus::Current, Reason::Applied, message)
         }
     };
     status.observed_generation = generation;
@@ -65,7 +79,7 @@ pub fn report(
     );
 }
 
-/// A grant in the same commit may be synced a little later.
+/// A grant in the same commit may be synced a little later, and a queue may drain.
 fn has_waited(status: &TaskStoreNamespaceStatus, now: Timestamp) -> bool {
     let unready =
         conditions::get(&status.conditions, ConditionType::Ready).filter(|it| it.status != "True");
@@ -79,8 +93,20 @@ fn has_verdict(status: &TaskStoreNamespaceStatus, generation: Option<i64>) -> bo
     status.observed_generation == generation
         && matches!(
             reason,
-            Some(Reason::Applied | Reason::ItemsRejected | Reason::ServedElsewhere)
+            Some(
+                Reason::Applied
+                    | Reason::ItemsRejected
+                    | Reason::ItemsWaiting
+                    | Reason::ServedElsewhere
+            )
         )
+}
+
+/// Returns their summary.
+fn set_errors(status: &mut TaskStoreNamespaceStatus, errors: Vec<ItemError>) -> String {
+    let message = summary(&errors);
+    status.errors = errors.into_iter().take(ERRORS_MAX).collect();
+    message
 }
 
 fn summary(errors: &[ItemError]) -> String {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use taskstore_wire::v1::declared_item::Desired;
 
 use super::decide::{Cluster, Decision, decide};
-use super::inventory::{Goal, begin, finish, items};
+use super::inventory::{self, Goal, begin, items};
 use super::status::{State, report};
 use crate::fixtures;
 
@@ -24,6 +24,10 @@ fn apply_to(incarnation: u16) -> Goal {
         cluster_id,
         incarnation,
     })
+}
+
+fn finish(spec: &TaskStoreNamespaceSpec, status: &mut Status, goal: &Goal) {
+    inventory::finish(spec, status, goal, &[]);
 }
 
 fn sent(spec: &TaskStoreNamespaceSpec, status: &Status, goal: &Goal) -> Vec<String> {
@@ -70,6 +74,28 @@ fn a_removal_is_repeated_once_after_a_restore() {
         finish(&none, &mut status, &goal);
         assert_eq!(sent(&none, &status, &goal), [""; 0]);
     }
+}
+
+#[test]
+fn a_removed_queue_that_has_to_drain_is_reset_later() {
+    let (none, mut status, goal) = (spec(json!({})), Status::default(), apply_to(1));
+    finish(
+        &spec(json!({"queues": {"fifo": {"ordered": true}, "q": {}}})),
+        &mut status,
+        &goal,
+    );
+    let (kind, name, message) = (ItemKind::Queue, "fifo".into(), String::new());
+    inventory::finish(
+        &none,
+        &mut status,
+        &goal,
+        &[ItemError {
+            kind,
+            name,
+            message,
+        }],
+    );
+    assert_eq!(sent(&none, &status, &goal), ["fifo {}"]);
 }
 
 #[test]

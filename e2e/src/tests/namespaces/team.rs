@@ -165,7 +165,7 @@ async fn bad_item(team: &TestContext, billing: &Billing, first: &Value) -> Resul
             .map(|it| format!("{} {}: {}", it.kind, it.name, it.message)),
     );
     ensure!(
-        matches!(&errors[..], [queue, schedule]
+        matches!(&errors[..], [schedule, queue]
             if queue.starts_with("queue invoices: ") && schedule.starts_with("schedule nightly: timeZone must be")),
         "{errors:?}"
     );

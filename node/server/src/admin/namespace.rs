@@ -9,7 +9,7 @@ use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use settings::file::{read_queue, read_schedule};
-use settings::in_resource_terms;
+use settings::{PAUSED, in_resource_terms};
 use state::model::Level;
 
 pub async fn apply(
@@ -19,6 +19,7 @@ pub async fn apply(
     let store = Namespace {
         dispatcher: dispatcher.for_operator(&request.caller),
         name: request.namespace,
+        caller: request.caller,
     };
     let items = Vec::from_iter(request.items.into_iter().map(parse));
     let mut results = Vec::new();
@@ -28,15 +29,61 @@ pub async fn apply(
             Err(problem) => Err(problem.clone()),
         })?);
     }
-    if request.dry_run || results.iter().any(|it| !it.error.is_empty()) {
+    if request.dry_run {
         return Ok(results);
     }
-    for (item, checked) in items.iter().flatten().zip(&mut results) {
-        if !checked.changes.is_empty() {
-            *checked = result(item.apply(&store).await)?;
-        }
+    let differs = results
+        .iter_mut()
+        .map(|it| !std::mem::take(&mut it.changes).is_empty());
+    let differs = Vec::from_iter(differs);
+    if results.iter().all(|it| it.error.is_empty() || it.waits) {
+        let all = items.iter().flatten().zip(&mut results).zip(differs);
+        write_all(
+            &store,
+            all.filter_map(|(it, differs)| differs.then_some(it))
+                .collect(),
+        )
+        .await;
     }
     Ok(results)
+}
+
+/// The store can still reject a valid item, for example in a full namespace. That item may be the new name of a removed
+/// one, so removals come last, and wait until all others of their kind have been written.
+async fn write_all(store: &Namespace, mut items: Vec<(&Item, &mut v1::AppliedItem)>) {
+    items.sort_by_key(|(item, _)| is_removal(item));
+    let is_queue = |item: &Item| matches!(item.desired, Desired::Queue(..));
+    let (mut failed, mut outage) = (Vec::<&Item>::new(), None::<Status>);
+    for (item, applied) in items {
+        let awaited = failed.iter().find(|it| is_queue(it) == is_queue(item));
+        *applied = match (&outage, awaited.filter(|_| is_removal(item))) {
+            (Some(outage), _) => waiting(outage.message()),
+            (None, Some(other)) => waiting(&format!("it is removed once {other} has been applied")),
+            (None, None) => result(item.apply(store).await)
+                .unwrap_or_else(|it| waiting(outage.insert(it).message())),
+        };
+        if !applied.error.is_empty() && !applied.waits && !is_removal(item) {
+            failed.push(item);
+        }
+    }
+}
+
+fn is_removal(item: &Item) -> bool {
+    match &item.desired {
+        Desired::Queue(settings, _) => settings
+            .iter()
+            .all(|(name, value)| name == PAUSED && value == false),
+        Desired::NoSchedule => true,
+        Desired::Schedule(_) | Desired::PausedSchedule => false,
+    }
+}
+
+fn waiting(reason: &str) -> v1::AppliedItem {
+    v1::AppliedItem {
+        error: reason.into(),
+        waits: true,
+        ..Default::default()
+    }
 }
 
 fn parse(item: v1::DeclaredItem) -> ApiResult<Item> {
@@ -61,6 +108,7 @@ fn parse(item: v1::DeclaredItem) -> ApiResult<Item> {
 
 /// Fails for a problem that says nothing about the item.
 fn result(planned: ApiResult<Plan>) -> Result<v1::AppliedItem, Status> {
+    let paused = matches!(&planned, Ok(Plan { object: Object::Schedule(it), .. }) if it.paused);
     let (changes, error) = match planned {
         Ok(plan) => (plan.changes, String::new()),
         Err(problem) => match (problem.reason, problem.reason.code()) {
@@ -71,18 +119,26 @@ fn result(planned: ApiResult<Plan>) -> Result<v1::AppliedItem, Status> {
             | (_, Code::Unavailable | Code::DeadlineExceeded | Code::Internal) => {
                 return Err(Status::unavailable(problem.detail));
             }
+            (Reason::WrongState, _) => {
+                return Ok(waiting(
+                    "ordered can change only while it has no unfinished tasks",
+                ));
+            }
             _ => (Vec::new(), problem.detail),
         },
     };
     Ok(v1::AppliedItem {
         changes: changes.iter().map(|it| in_resource_terms(it)).collect(),
         error: in_resource_terms(&error),
+        waits: false,
+        paused,
     })
 }
 
 struct Namespace {
     dispatcher: Dispatcher,
     name: String,
+    caller: String,
 }
 
 impl Namespace {
@@ -101,6 +157,10 @@ impl Store for Namespace {
 
     fn namespace(&self) -> String {
         self.name.clone()
+    }
+
+    fn owner(&self) -> Option<&str> {
+        Some(&self.caller)
     }
 
     fn level(&self) -> Level {
@@ -126,10 +186,10 @@ impl Store for Namespace {
 
     async fn write(&self, write: Write) -> ApiResult<Object> {
         match write {
-            Write::SetQueue(it) => self.call(it).await.map(Object::Queue),
-            Write::PauseQueue(it) => self.call(it).await.map(Object::Queue),
-            Write::ResumeQueue(it) => self.call(it).await.map(Object::Queue),
-            Write::SetSchedule(it) => self.call(*it).await.map(Object::Schedule),
+            Write::SetQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
+            Write::PauseQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
+            Write::ResumeQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
+            Write::SetSchedule(it) => self.call(*it).await.map(Box::new).map(Object::Schedule),
             Write::DeleteSchedule(it) => self.call(it).await.map(|_| Object::None),
         }
     }

@@ -33,7 +33,7 @@ pub struct Item {
 #[derive(Debug, Clone)]
 pub enum Desired {
     Queue(Values, Omitted),
-    /// The whole definition. A pause stays unless it sets `paused`.
+    /// The whole definition. A manual pause stays unless it sets `paused`.
     Schedule(Values),
     /// Pauses the schedule if it exists.
     PausedSchedule,

@@ -96,11 +96,11 @@ fn diff(before: v1::Queue, settings: Values) -> ApiResult<Plan> {
         changes,
         writes,
         conflict: check_order(&before, &rules),
-        object: Object::Queue(v1::Queue {
+        object: Object::Queue(Box::new(v1::Queue {
             rules: Some(rules),
             paused,
             ..before
-        }),
+        })),
     })
 }
 

@@ -4,7 +4,6 @@ use serde_json::json;
 use taskstore_wire::v1;
 
 use super::store::{Object, Plan, Store, Write};
-use crate::error::ApiResult;
 use crate::json::{message, values};
 use settings::{PAUSED, Values, changes, schedule_settings};
 
@@ -14,10 +13,15 @@ pub async fn plan<S: Store>(store: &S, name: &str, settings: &Values) -> Result<
     desired.insert("namespace".to_owned(), store.namespace().into());
     desired.insert("name".to_owned(), name.into());
     desired.entry("task").or_insert_with(|| json!({}));
-    let is_paused = before.as_ref().is_some_and(|before| before.paused);
-    desired.entry(PAUSED).or_insert(is_paused.into());
-    let after: ApiResult<v1::Schedule> = message(&desired);
-    Ok(diff(before, after.map_err(S::error)?))
+    // One resource's pause ends with the next that declares the schedule. A manual pause stays.
+    let pause = before.as_ref().filter(|it| it.paused);
+    let stays = pause.is_some_and(|it| it.paused_by.is_empty() || store.owner().is_none());
+    desired.entry(PAUSED).or_insert(stays.into());
+    let mut after: v1::Schedule = message(&desired).map_err(S::error)?;
+    after.paused_by = pause
+        .map_or(store.owner().unwrap_or_default(), |it| &it.paused_by)
+        .into();
+    Ok(diff(before, after))
 }
 
 pub async fn plan_pause<S: Store>(store: &S, name: &str) -> Result<Plan, S::Error> {
@@ -26,6 +30,7 @@ pub async fn plan_pause<S: Store>(store: &S, name: &str) -> Result<Plan, S::Erro
     };
     let after = v1::Schedule {
         paused: true,
+        paused_by: store.owner().unwrap_or_default().into(),
         ..before.clone()
     };
     Ok(diff(Some(before), after))
@@ -54,7 +59,7 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
         None => vec!["created".to_owned()],
     };
     if let Some(before) = before.filter(|_| changes.is_empty()) {
-        return unchanged(Object::Schedule(before));
+        return unchanged(Object::Schedule(before.into()));
     }
     let v1::Schedule {
         namespace,
@@ -65,6 +70,7 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
         every_ms,
         task,
         paused,
+        paused_by,
         ..
     } = after.clone();
     let set = v1::SetScheduleRequest {
@@ -76,11 +82,12 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
         every_ms,
         task,
         paused,
+        paused_by,
     };
     Plan {
         changes,
         writes: vec![Write::SetSchedule(set.into())],
-        ..unchanged(Object::Schedule(after))
+        ..unchanged(Object::Schedule(after.into()))
     }
 }
 

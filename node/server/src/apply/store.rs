@@ -14,6 +14,11 @@ pub trait Store: Sync {
 
     fn namespace(&self) -> String;
 
+    /// The TaskStoreNamespace that declares the items, if any.
+    fn owner(&self) -> Option<&str> {
+        None
+    }
+
     /// The feature level that writes are checked against.
     fn level(&self) -> Level;
 
@@ -41,8 +46,8 @@ pub enum Write {
 
 #[derive(Debug)]
 pub enum Object {
-    Queue(v1::Queue),
-    Schedule(v1::Schedule),
+    Queue(Box<v1::Queue>),
+    Schedule(Box<v1::Schedule>),
     None,
 }
 

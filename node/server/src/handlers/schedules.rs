@@ -85,6 +85,11 @@ pub fn set(
 ) -> Prepared<impl MapResponse<v1::Schedule> + use<>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     REQUEST.name("queue", &request.queue)?;
+    REQUEST.fits(
+        "paused_by",
+        request.paused_by.len(),
+        SCHEDULE_PAUSED_BY_BYTES_MAX,
+    )?;
     let task = request.task.unwrap_or_default();
     check_template(&task, context)?;
     let schedule = v1::Schedule {
@@ -94,6 +99,11 @@ pub fn set(
         every_ms: request.every_ms,
         task: Some(task),
         paused: request.paused,
+        paused_by: if request.paused {
+            request.paused_by
+        } else {
+            String::new()
+        },
         ..Default::default()
     };
     next_tick(&schedule, context.now_ms, context.now_ms)?;

@@ -620,6 +620,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "next_ms", camel_name: "nextMs", number: 9, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the next tick; 0 while the schedule is paused." },
         Field { name: "last_ms", camel_name: "lastMs", number: 10, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the last tick that created a task; 0 before the first." },
         Field { name: "last_id", camel_name: "lastId", number: 11, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of that task: the schedule name, a dash and last_ms." },
+        Field { name: "paused_by", camel_name: "pausedBy", number: 12, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The TaskStoreNamespace that paused the schedule. Empty if it was paused by hand." },
     ] },
     Message { name: "GetScheduleRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -634,6 +635,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "every_ms", camel_name: "everyMs", number: 6, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Interval between ticks, at least 1 second. The first tick is one interval after the schedule is set." },
         Field { name: "task", camel_name: "task", number: 7, within: None, kind: Kind::Message(0), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Task template, without id, not_before_ms, start_by_ms or parent, and with a payload of at most 64 KiB. With a unique_key, a tick is skipped while a task with that key is waiting in the queue." },
         Field { name: "paused", camel_name: "paused", number: 8, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Pause the schedule. Ticks missed while it is paused are not caught up." },
+        Field { name: "paused_by", camel_name: "pausedBy", number: 9, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set by the operator, with `paused`. The TaskStoreNamespace that declares the schedule next will resume it." },
     ] },
     Message { name: "DeleteScheduleRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },

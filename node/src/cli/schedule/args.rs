@@ -84,6 +84,7 @@ impl Set {
             every_ms: self.every.map_or(0, ms),
             task: Some(task),
             paused: self.paused,
+            paused_by: String::new(),
         })
     }
 }

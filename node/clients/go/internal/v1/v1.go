@@ -777,6 +777,7 @@ type Schedule struct {
 	NextMs    Time     `json:"next_ms,omitzero"`
 	LastMs    Time     `json:"last_ms,omitzero"`
 	LastID    string   `json:"last_id,omitzero"`
+	PausedBy  string   `json:"paused_by,omitzero"`
 }
 
 type GetScheduleRequest struct {
@@ -793,6 +794,7 @@ type SetScheduleRequest struct {
 	EveryMs   Duration `json:"every_ms,omitzero"`
 	Task      *NewTask `json:"task,omitzero"`
 	Paused    bool     `json:"paused,omitzero"`
+	PausedBy  string   `json:"paused_by,omitzero"`
 }
 
 type DeleteScheduleRequest struct {

@@ -671,6 +671,8 @@ export interface Schedule {
   lastMs: number;
   /** Id of that task: the schedule name, a dash and last_ms. */
   lastId: string;
+  /** The TaskStoreNamespace that paused the schedule. Empty if it was paused by hand. */
+  pausedBy: string;
 }
 
 export interface ScheduleJson {
@@ -685,6 +687,7 @@ export interface ScheduleJson {
   next_ms?: number;
   last_ms?: number;
   last_id?: string;
+  paused_by?: string;
 }
 
 export function decodeSchedule(json: ScheduleJson): Schedule {
@@ -700,6 +703,7 @@ export function decodeSchedule(json: ScheduleJson): Schedule {
     nextMs: json.next_ms ?? 0,
     lastMs: json.last_ms ?? 0,
     lastId: json.last_id ?? "",
+    pausedBy: json.paused_by ?? "",
   };
 }
 
