@@ -4,7 +4,7 @@
 //! health, admin and client ports open (not ready)
 //!   ─▶ volume: blank? wait for format ─▶ startup checks ─▶ load state ─▶ Raft ─▶ peer port
 //!   ─▶ caught up (a new store also sets its feature level) ─▶ ready ─▶ …
-//! SIGTERM ─▶ not ready ─▶ transfer leadership ─▶ keep serving during the shutdown delay
+//! SIGTERM ─▶ not ready, start to ship the log ─▶ transfer leadership ─▶ keep serving during the shutdown delay
 //!   ─▶ drain in-flight requests ─▶ ship the rest of the log ─▶ close it
 //! ```
 //!
@@ -249,14 +249,19 @@ async fn run_lifecycle(
     fence.abort();
     lagging_leader.abort();
     stalled_leader.abort();
+    let (closed, raft_ended) = (CancellationToken::new(), CancellationToken::new());
+    let shipping = tokio::spawn(member.shipping.finish(
+        running.clone(),
+        closed.clone(),
+        raft_ended.clone(),
+    ));
     if member.health.phase() != Phase::Removed {
         service.gate().stop();
         member.health.enter(Phase::Stopping);
         step_down(member, &running, shutdown).await;
     }
     service.gate().close();
-    let raft_ended = CancellationToken::new();
-    let shipping = tokio::spawn(member.shipping.finish(running.clone(), raft_ended.clone()));
+    closed.cancel();
     ports.drain_clients().await;
     disk_usage.abort();
     takeover.abort();

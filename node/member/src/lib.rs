@@ -23,6 +23,7 @@ pub mod process;
 pub mod replication;
 mod restore_progress;
 pub mod running;
+pub mod shared_client;
 pub mod shipping;
 mod status;
 pub mod takeover;

@@ -20,16 +20,10 @@ pub struct Target {
 impl Target {
     /// Validates a destination. `dir` has the credentials and keys that it refers to.
     pub fn of(requested: v1::BackupDestination, dir: Option<&Path>) -> Result<Target, Error> {
-        let given = |text: String| Some(text).filter(|text| !text.is_empty());
         let credentials = Credentials::referred(dir, &requested.credentials)?;
         let destination = Destination {
-            url: requested.url,
-            endpoint: given(requested.endpoint),
-            region: given(requested.region),
-            path_style: requested.path_style,
-            account: given(requested.account),
-            ca_pem: given(requested.ca_pem),
             encryption_keys: referred(dir, "encryption_keys", &requested.encryption_keys)?,
+            ..without_keys(requested)
         };
         destination.parse()?;
         Ok(Target {
@@ -43,5 +37,19 @@ impl Target {
             lineage: lineage(&member.cluster_id, member.incarnation)?,
             bucket: self.destination.connect(&self.credentials).await?,
         })
+    }
+}
+
+/// Also works for a destination whose Secrets this member has not mounted.
+pub fn without_keys(requested: v1::BackupDestination) -> Destination {
+    let given = |text: String| Some(text).filter(|text| !text.is_empty());
+    Destination {
+        url: requested.url,
+        endpoint: given(requested.endpoint),
+        region: given(requested.region),
+        path_style: requested.path_style,
+        account: given(requested.account),
+        ca_pem: given(requested.ca_pem),
+        encryption_keys: None,
     }
 }

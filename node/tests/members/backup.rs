@@ -294,9 +294,9 @@ async fn the_first_backup_of_a_chain_follows_its_rate_limit() {
     create_noise(&cluster, 100_000).await;
     let bucket = new_bucket();
     let request = v1::ShipLogRequest {
-        heartbeat: false,
         destination: Some(bucket.destination()),
         bytes_per_second_max: 50_000,
+        ..Default::default()
     };
     let began = Instant::now();
     let applied = cluster.raft(0).await.applied_index;

@@ -36,6 +36,7 @@ mod removed;
 mod schedules;
 mod search;
 mod search_proxy;
+mod shipping;
 mod small_disk;
 mod sqs_access;
 mod standby;

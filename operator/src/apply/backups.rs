@@ -75,7 +75,12 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
         }
         BackupAction::Ship { call, .. } => {
             let policy = policy(scope)?;
+            let known = crate::world::recorded(scope.cluster).backup.as_ref();
+            let failing_for = known
+                .and_then(|it| Some(clock::now().duration_since(it.unshipped_since.as_ref()?.0)));
             let request = v1::ShipLogRequest {
+                failing_for_ms: failing_for.map_or(0, |it| it.as_millis().try_into().unwrap_or(0)),
+                moved_to: None,
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
                 heartbeat: policy.restores_when_recreated(),

@@ -164,7 +164,7 @@ impl PendingRequest {
         let slot: Slot<Shipping> = |known| &mut known.shipping;
         let tls = self.tls.clone();
         self.send(slot, move |mut client, reporter| async move {
-            end_shipping(&others, &tls).await;
+            end_shipping(&others, &tls, request.destination.clone()).await;
             let stream = with_timeout(OPEN_TIMEOUT, client.ship_log(request)).await?;
             follow_shipping(stream.into_inner(), &reporter).await?;
             let message = "the member stopped shipping the log";
@@ -189,7 +189,7 @@ impl PendingRequest {
         self.client
             .with(&self.key, |tracker| tracker.known.at_stop = None);
         self.send(slot, move |mut client, _| async move {
-            end_shipping(&others, &tls).await;
+            end_shipping(&others, &tls, None).await;
             // A member that misses this ships once more.
             let _ = set_stop_destination(&all, &tls, None).await;
             let nowhere = v1::ShipLogRequest::default();
@@ -294,10 +294,17 @@ async fn follow_backup(
 }
 
 /// Best effort: two members that ship at once double the cost but do no harm.
-async fn end_shipping(members: &[Target], tls: &ClientTls) {
+async fn end_shipping(
+    members: &[Target],
+    tls: &ClientTls,
+    moved_to: Option<v1::BackupDestination>,
+) {
     let stops = members.iter().map(|member| async {
         let mut client = dial(member, tls.clone()).await?;
-        let nowhere = v1::ShipLogRequest::default();
+        let nowhere = v1::ShipLogRequest {
+            moved_to: moved_to.clone(),
+            ..Default::default()
+        };
         with_timeout(DIAL_TIMEOUT, client.ship_log(nowhere)).await
     });
     join_all(stops).await;

@@ -265,6 +265,7 @@ impl Shipping {
             behind: Duration::from_millis(message.behind_ms),
             from: rounded_up(message.chain_from_ms),
             successor: Some(message.successor).filter(|id| !id.is_empty()),
+            heartbeat_problem: Some(message.heartbeat_problem).filter(|it| !it.is_empty()),
             unrecoverable: Some(message.unrecoverable).filter(|it| !it.is_empty()),
         }
     }

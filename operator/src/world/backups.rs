@@ -184,6 +184,7 @@ pub struct Shipping {
     pub successor: Option<String>,
     /// Why a restore from the bucket would fail.
     pub unrecoverable: Option<String>,
+    pub heartbeat_problem: Option<String>,
 }
 
 impl Backups {

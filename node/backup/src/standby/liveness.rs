@@ -8,7 +8,7 @@ use super::markers::{self, Successors};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::layout::Archive;
-use crate::{heartbeat, tip};
+use crate::tip;
 
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -24,13 +24,8 @@ pub enum Liveness {
     Alive,
 }
 
-/// Writes a heartbeat, and returns the cluster id of the store that has replaced this one, if any.
-pub async fn beat(
-    archive: &Archive,
-    shipped: u64,
-    known: &mut Successors,
-) -> Result<Option<String>, Error> {
-    heartbeat::write(archive, shipped).await?;
+/// Returns the cluster id of the store that has replaced this one, if any.
+pub async fn successor(archive: &Archive, known: &mut Successors) -> Result<Option<String>, Error> {
     markers::list_successors(&archive.bucket, &archive.lineage.cluster_id, known).await?;
     let whole = known.values().find(|it| it.namespaces.is_all());
     Ok(whole.map(|it| it.successor.clone()))

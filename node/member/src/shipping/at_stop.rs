@@ -2,18 +2,20 @@
 //!
 //! No member knows that it is the last, so each ships all that it has applied. That includes every write that it has
 //! acknowledged. The credentials and keys are kept in memory, because a namespace's Secrets can be deleted before its
-//! pods.
+//! pods. It starts at SIGTERM, because a sidecar may be killed two seconds later.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::monitor::POLL_INTERVAL;
 use crate::running::Running;
+use crate::shared_client::SharedClient;
 use crate::target::Target;
 use backup::error::Error;
 use backup::layout::Archive;
@@ -30,36 +32,55 @@ const RECONNECT_INTERVAL: Duration = Duration::from_mins(5);
 pub(super) struct AtStop {
     pub target: Target,
     identity: Identity,
+    client: SharedClient,
     /// The last connection that could be made.
     held: watch::Receiver<Option<Archive>>,
     _reconnecting: AbortOnDropHandle<()>,
 }
 
 impl AtStop {
-    pub fn new(target: Target, identity: Identity) -> AtStop {
+    pub fn new(client: SharedClient, target: Target, identity: Identity) -> AtStop {
         let (sender, held) = watch::channel(None);
-        let reconnecting = tokio::spawn(reconnect(target.clone(), identity.clone(), sender));
+        let reconnecting = tokio::spawn(reconnect(
+            client.clone(),
+            target.clone(),
+            identity.clone(),
+            sender,
+        ));
         AtStop {
             target,
             identity,
+            client,
             held,
             _reconnecting: AbortOnDropHandle::new(reconnecting),
         }
     }
 
+    pub async fn archive(&self) -> Result<Archive, Error> {
+        let connected = connect(&self.client, &self.target, &self.identity).await;
+        connected.or_else(|error| self.held.borrow().clone().ok_or(error))
+    }
+
     /// Ships until Raft has `ended` and the bucket has every applied entry.
-    pub async fn ship(self, running: Arc<Running>, ended: CancellationToken) {
+    pub async fn ship(
+        self,
+        running: Arc<Running>,
+        closed: CancellationToken,
+        ended: CancellationToken,
+    ) {
         let mut problem = String::from("the bucket did not respond");
         let ship = async {
-            let connected = connect(&self.target, &self.identity).await;
-            let archive = connected.or_else(|error| self.held.borrow().clone().ok_or(error))?;
+            let archive = self.archive().await?;
             let mut end = None;
             loop {
                 let is_last = ended.is_cancelled();
                 match catch_up(&running, &archive, &mut end).await {
                     Ok(()) if is_last => return Ok(()),
                     Ok(()) => drop(ended.run_until_cancelled(sleep(RETRY_PAUSE)).await),
-                    Err(error) if error.is_final_or_forbidden() => return Err(error),
+                    Err(error) if error.is_final_or_forbidden() => match closed.is_cancelled() {
+                        true => return Err(error),
+                        false => closed.cancelled().await,
+                    },
                     Err(error) => {
                         problem = error.to_string();
                         sleep(RETRY_PAUSE).await;
@@ -67,12 +88,16 @@ impl AtStop {
                 }
             }
         };
-        let problem = match timeout(DEADLINE, ship).await {
-            Ok(Ok(())) => {
+        let shipped = tokio::select! {
+            shipped = ship => Some(shipped),
+            () = closed.cancelled().then(|()| sleep(DEADLINE)) => None,
+        };
+        let problem = match shipped {
+            Some(Ok(())) => {
                 return tracing::info!(index = running.applied().0, "shipped the rest of the log");
             }
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => problem,
+            Some(Err(error)) => error.to_string(),
+            None => problem,
         };
         tracing::warn!(problem, "cannot ship the rest of the log");
     }
@@ -121,18 +146,27 @@ async fn catch_up(
     Ok(())
 }
 
-async fn connect(target: &Target, identity: &Identity) -> Result<Archive, Error> {
-    let Archive { bucket, lineage } = target.archive(identity).await?;
+async fn connect(
+    client: &SharedClient,
+    target: &Target,
+    identity: &Identity,
+) -> Result<Archive, Error> {
+    let Archive { bucket, lineage } = client.archive(target, identity).await?;
     let bucket = bucket.with_keys(target.destination.keys().held().await?);
     Ok(Archive { bucket, lineage })
 }
 
-async fn reconnect(target: Target, identity: Identity, held: watch::Sender<Option<Archive>>) {
+async fn reconnect(
+    client: SharedClient,
+    target: Target,
+    identity: Identity,
+    held: watch::Sender<Option<Archive>>,
+) {
     let (mut known, mut due) = (None, Instant::now());
     loop {
         let keys = target.destination.keys().held().await.ok();
         if (keys != known || Instant::now() >= due)
-            && let Ok(archive) = connect(&target, &identity).await
+            && let Ok(archive) = connect(&client, &target, &identity).await
         {
             held.send_replace(Some(archive));
             (known, due) = (keys, Instant::now() + RECONNECT_INTERVAL);

@@ -2,12 +2,14 @@
 //! several at once. The request does not survive a restart.
 
 mod at_stop;
+mod departure;
 mod heartbeat;
 mod monitor;
 mod shipper;
 mod source;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::future::{FutureExt, OptionFuture};
 use taskstore_proto::v1::LogShipped;
@@ -16,18 +18,22 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::at_stop::AtStop;
+use self::departure::Departure;
 use self::shipper::Shipper;
 use super::backups::Backups;
 use super::running::Running;
+use super::shared_client::SharedClient;
 use super::target::Target;
 use storage::identity::Identity;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct ShippingSpec {
     pub target: Target,
     /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
     pub bytes_per_second_max: u64,
     pub has_heartbeat: bool,
+    /// How long shipping has been failing on other members.
+    pub failing_for: Duration,
 }
 
 impl ShippingSpec {
@@ -36,7 +42,13 @@ impl ShippingSpec {
             target,
             bytes_per_second_max: 0,
             has_heartbeat: false,
+            failing_for: Duration::ZERO,
         }
+    }
+
+    /// A request that differs in these replaces the job.
+    fn settings(&self) -> (&Target, u64, bool) {
+        (&self.target, self.bytes_per_second_max, self.has_heartbeat)
     }
 }
 
@@ -44,6 +56,8 @@ impl ShippingSpec {
 pub struct Shipping {
     job: Mutex<Option<Job>>,
     at_stop: Mutex<Option<AtStop>>,
+    departures: Mutex<Vec<Departure>>,
+    pub client: SharedClient,
 }
 
 struct Job {
@@ -63,7 +77,7 @@ impl Shipping {
     ) -> Option<watch::Receiver<LogShipped>> {
         let mut job = self.job();
         if let (Some(job), Some(spec)) = (&*job, &spec)
-            && job.spec == *spec
+            && job.spec.settings() == spec.settings()
         {
             return Some(job.shipped.clone());
         }
@@ -75,14 +89,16 @@ impl Shipping {
         });
         let heartbeat = spec.has_heartbeat.then(|| {
             heartbeat::run(
+                self.client.clone(),
                 running.store_dir.stamp().identity,
                 spec.target.clone(),
                 sender.clone(),
             )
         });
         let shipper = Shipper::new(running, backups.clone(), spec.clone(), sender);
+        let client = self.client.clone();
         let work = async {
-            tokio::join!(shipper.run(), OptionFuture::from(heartbeat));
+            tokio::join!(shipper.run(client), OptionFuture::from(heartbeat));
         };
         *job = Some(Job {
             spec,
@@ -107,24 +123,37 @@ impl Shipping {
         *self.job() = None;
     }
 
+    /// Leaves the destination for `finish`, unless it is at this location.
+    pub fn move_to(&self, location: &str) {
+        let mut departures = lock(&self.departures);
+        departures.retain(|it| it.from != location);
+        let left = lock(&self.at_stop).take_if(|it| it.target.destination.location() != location);
+        departures.extend(left.map(|left| Departure::start(left, location.into())));
+    }
+
     /// Sets or unsets the destination for `finish`.
     pub fn set_stop_target(&self, target: Option<Target>, identity: &Identity) {
+        if let Some(target) = &target {
+            self.move_to(&target.destination.location());
+        }
         let mut at_stop = lock(&self.at_stop);
         if at_stop.as_ref().map(|it| &it.target) != target.as_ref() {
-            *at_stop = target.map(|target| AtStop::new(target, identity.clone()));
+            *at_stop =
+                target.map(|target| AtStop::new(self.client.clone(), target, identity.clone()));
         }
     }
 
-    /// Replaces the job with one that ships until Raft has `ended`, or its deadline has passed.
+    /// Replaces the job with one that ships until Raft has `ended`. Its deadline starts when the client port is `closed`.
     pub fn finish(
         &self,
         running: Arc<Running>,
+        closed: CancellationToken,
         ended: CancellationToken,
     ) -> impl Future<Output = ()> + use<> {
         let (job, identity) = (self.job().take(), running.store_dir.stamp().identity);
-        let of_job = || job.map(|job| AtStop::new(job.spec.target, identity));
+        let of_job = || job.map(|job| AtStop::new(self.client.clone(), job.spec.target, identity));
         let at_stop = lock(&self.at_stop).take().or_else(of_job);
-        OptionFuture::from(at_stop.map(|it| it.ship(running, ended))).map(drop)
+        OptionFuture::from(at_stop.map(|it| it.ship(running, closed, ended))).map(drop)
     }
 
     fn job(&self) -> MutexGuard<'_, Option<Job>> {

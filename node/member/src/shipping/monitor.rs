@@ -7,6 +7,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::running::Running;
+use crate::shared_client::SharedClient;
 use crate::target::Target;
 use backup::error::{Access, Error};
 use backup::log::ship::End;
@@ -36,6 +37,7 @@ impl Monitor {
 
     pub async fn run(
         &self,
+        client: &SharedClient,
         running: &Running,
         target: &Target,
         shipped: &watch::Sender<LogShipped>,
@@ -58,7 +60,10 @@ impl Monitor {
                 .borrow()
                 .filter(|_| current != known || Instant::now() >= check_at);
             let Some(end) = end else { continue };
-            let problem = match run_check(&mut check, running, target, &end).await {
+            let problem = match run_check(&mut check, client, running, target, &end)
+                .await
+                .inspect_err(|_| client.reset())
+            {
                 Ok(()) => None,
                 // Shipping reports an outage itself.
                 Err(Error::Unavailable { .. } | Error::Local(_)) => continue,
@@ -95,11 +100,14 @@ impl Monitor {
 
 async fn run_check(
     check: &mut Check,
+    client: &SharedClient,
     running: &Running,
     target: &Target,
     shipped: &End,
 ) -> Result<(), Error> {
-    let archive = target.archive(&running.store_dir.stamp().identity).await?;
+    let archive = client
+        .archive(target, &running.store_dir.stamp().identity)
+        .await?;
     match check.run(&archive, shipped).await? {
         Some(end) => running.check_history(&archive, end).await.map(drop),
         None => Ok(()),

@@ -15,6 +15,7 @@ use super::monitor::Monitor;
 use crate::backups::Backups;
 use crate::log_id;
 use crate::running::Running;
+use crate::shared_client::SharedClient;
 use crate::usage;
 use backup::error::Error;
 use backup::layout::Archive;
@@ -63,10 +64,10 @@ impl Shipper {
         }
     }
 
-    pub async fn run(self) {
+    pub async fn run(self, client: SharedClient) {
         let monitor = self
             .monitor
-            .run(&self.running, &self.spec.target, &self.shipped);
+            .run(&client, &self.running, &self.spec.target, &self.shipped);
         let usage = usage::keep_recording(&self.running, &self.spec.target);
         tokio::join!(self.keep_shipping(), monitor, usage);
     }
@@ -75,11 +76,13 @@ impl Shipper {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
         hold.retain_after(0);
-        let (mut pause, mut failing_since) = (RETRY_PAUSE_MIN, None::<Instant>);
+        // The operator moves a failing job to another member sooner, so the wait must not start again on each.
+        let mut abandon_at =
+            Instant::now() + ABANDON_CHAIN_AFTER.saturating_sub(self.spec.failing_for);
+        let mut pause = RETRY_PAUSE_MIN;
         loop {
             let before = self.shipped.borrow().shipped_to;
-            let skip_unreadable =
-                failing_since.is_some_and(|at| at.elapsed() >= ABANDON_CHAIN_AFTER);
+            let skip_unreadable = Instant::now() >= abandon_at;
             let Err(error) = self.ship(skip_unreadable, &hold).await;
             let problem = error.to_string();
             if self.shipped.borrow().problem != problem {
@@ -87,11 +90,15 @@ impl Shipper {
             }
             self.publish(|shipped| shipped.problem = problem);
             let has_progressed = self.shipped.borrow().shipped_to != before;
-            if has_progressed || failing_since.is_none() {
-                (pause, failing_since) = (RETRY_PAUSE_MIN, Some(Instant::now()));
+            if has_progressed {
+                (pause, abandon_at) = (RETRY_PAUSE_MIN, Instant::now() + ABANDON_CHAIN_AFTER);
             }
             let took_snapshot = self.took_snapshot.swap(false, Ordering::Relaxed);
-            tokio::time::sleep(next_pause(&mut pause, &error, took_snapshot)).await;
+            let mut retry_at = Instant::now() + next_pause(&mut pause, &error, took_snapshot);
+            if error.is_unreadable() && !skip_unreadable {
+                retry_at = retry_at.min(abandon_at);
+            }
+            tokio::time::sleep_until(retry_at).await;
         }
     }
 

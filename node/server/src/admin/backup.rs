@@ -1,6 +1,7 @@
 //! The admin API's backup and log shipping calls.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::TryStreamExt;
 use taskstore_wire::v1;
@@ -18,7 +19,7 @@ use backup::retention::RetentionPolicy;
 use backup::write::BackupSpec;
 use limits::BACKUPS_LISTED_MAX;
 use member::running::Running;
-use member::target::Target;
+use member::target::{Target, without_keys};
 use member::{Member, shipping};
 use service::clock::now_ms;
 
@@ -55,7 +56,11 @@ pub fn ship_log(
         target,
         bytes_per_second_max: request.bytes_per_second_max,
         has_heartbeat: request.heartbeat,
+        failing_for: Duration::from_millis(request.failing_for_ms),
     });
+    if let Some(to) = request.moved_to {
+        member.shipping.move_to(&without_keys(to).location());
+    }
     let Some(shipped) = member.shipping.configure(running, &member.backups, spec) else {
         return Ok(Box::pin(futures::stream::empty()));
     };
@@ -122,14 +127,25 @@ pub async fn find_predecessors(
             return Err(Status::permission_denied(detail));
         }
     }
-    let archive = connect(member, &target(member, request.destination)?).await?;
+    let (client, target) = (
+        &member.shipping.client,
+        target(member, request.destination)?,
+    );
+    let archive = client
+        .archive(&target, &member.config.member)
+        .await
+        .map_err(status)?;
     let search = Search {
         store: &request.store,
         own: is_own.then_some(&archive.lineage),
         ignored: &request.ignored,
         strangers: &member.strangers,
     };
-    let predecessors = search.run(&archive.bucket).await.map_err(status)?;
+    let predecessors = search
+        .run(&archive.bucket)
+        .await
+        .inspect_err(|_| client.reset())
+        .map_err(status)?;
     let mut problems = predecessors.iter().filter(|it| !it.problem.is_empty());
     match problems.next().filter(|_| !request.accepts_problems) {
         Some(it) => Err(Status::data_loss(format!(

@@ -314,6 +314,9 @@ impl World {
                 })
             });
         }
+        if let Some(order) = open(&mut requests.at_stop) {
+            order.reply = Reply::Received(());
+        }
         if let Some(order) = open(&mut requests.search) {
             order.reply = match self.bucket.is_down {
                 true => Reply::Failed(Failure {
