@@ -218,3 +218,8 @@
     - file: node/app/src/background/stalled_leader.rs
       find: if !successors.is_empty() &&
       replace: if !BUG && !successors.is_empty() &&
+- name: ready-before-first-backup
+  edits:
+    - file: operator/src/plan/restore/recovery.rs
+      find: "awaits_backup: true,"
+      replace: "awaits_backup: !BUG,"

@@ -80,8 +80,8 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: {{ include "taskstore.store" "has the same name as another store in its bucket: {{ $labels.reason }}." }}
-            description: It may have been recreated without its data. The BackupConflict condition of the TaskStoreCluster names the other store.
+            summary: {{ include "taskstore.store" "would not be chosen by a recovery from its bucket: {{ $labels.reason }}." }}
+            description: It may have been recreated without its data. The BackupConflict condition of the TaskStoreCluster says why.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreBackupConflict") }}
         - alert: TaskStoreTakeoverNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="TakeoverReady"}) > 0

@@ -88,6 +88,9 @@ impl Recreation<'_> {
             Accident::WrongPredecessorListed => self.list_wrong_predecessor().await,
             Accident::LostAgainAtOnce => {
                 for _ in 0..pick(&[2, 2, 3, 10]) {
+                    // Otherwise the first backup would be done before the pod is ready.
+                    let bucket = &self.store.kubernetes.sites[self.store.name].bucket;
+                    crate::lock(&bucket.health).delay = Duration::from_millis(400);
                     self.recover(&self.lose_somehow().await).await?;
                 }
                 Ok(End::Serving)

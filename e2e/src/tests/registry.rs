@@ -56,6 +56,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "standby-switchover-and-failover" => backup::standby::switchover_and_failover;
         Product LocalCluster "upgrade-held-and-reverted" => backup::standby::held_upgrade;
         Product LocalCluster "restored-then-synced" => backup::gitops::restored_then_synced;
+        Product LocalCluster "lost-again-at-once" => backup::gitops::lost_again_at_once;
         Product LocalCluster "docs-gitops" => docs::gitops;
         Product LocalCluster "docs-standby" => docs::standby;
         Product LocalCluster "split-under-load" => backup::split::under_load;

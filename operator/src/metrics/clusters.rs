@@ -167,6 +167,8 @@ fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
                 Reason::PausedBySpec,
                 Reason::Standby,
                 Reason::Sealed,
+                // The store serves, and a failing backup has its own alert.
+                Reason::WaitingForBackup,
             ];
             *status != "True" && !intended.contains(reason)
         }

@@ -25,6 +25,7 @@ mod rollout;
 mod roster;
 mod scale;
 mod scheduler;
+mod search;
 mod waiting;
 
 use crds::TaskStoreCluster;

@@ -34,6 +34,7 @@ pub struct BackupReadiness {
     /// Why the log is not shipped although it should be.
     pub unshipped: Option<String>,
     pub unrecoverable: Option<String>,
+    pub heartbeat_problem: Option<String>,
     /// A restore, possibly in another Kubernetes cluster, may be reading expired backups.
     pub is_pruning_postponed: bool,
     pub verified: Condition,

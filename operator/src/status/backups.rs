@@ -100,6 +100,12 @@ pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> 
             no(Reason::NotRecoverable, message)
         }
         (Validation::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
+        (Validation::Accepted, None) if let Some(problem) = &readiness.heartbeat_problem => no(
+            Reason::HeartbeatFailing,
+            format!(
+                "the heartbeat is failing, so a recovery could take this store for lost: {problem}"
+            ),
+        ),
         (Validation::Accepted, None) => {
             let what = match policy.log_shipping {
                 true => "backups and the log",

@@ -164,6 +164,16 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             Reason::AppNotReady,
             "the Service has no endpoints, because no pod's app containers are Ready",
         ),
+        true if status
+            .predecessor
+            .as_ref()
+            .is_some_and(|it| it.awaits_backup) =>
+        {
+            no(
+                Reason::WaitingForBackup,
+                "the recovered store serves, but could not be recovered again before its first backup; see BackupReady",
+            )
+        }
         true => yes(Reason::Serving, "serving reads and writes"),
         false => no(
             Reason::MembersNotReady,

@@ -1,6 +1,6 @@
 //! Computes the conditions that are present only while they are `True`.
 
-use crds::{ConditionType, Reason, TaskStoreClusterStatus};
+use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus};
 
 use super::protection::unprotected;
 use super::view::View;
@@ -18,7 +18,9 @@ pub fn all(
         ),
         (
             ConditionType::BackupConflict,
-            superseded(status).or_else(|| backup_conflict(status)),
+            superseded(status)
+                .or_else(|| own_id_ignored(view.cluster, status))
+                .or_else(|| backup_conflict(status)),
         ),
         (ConditionType::FeatureLevelHeld, level_held(status)),
     ]
@@ -35,6 +37,22 @@ pub fn superseded(status: &TaskStoreClusterStatus) -> Option<Condition> {
          that cluster, and hibernate this one"
     );
     Some(yes(Reason::Superseded, message))
+}
+
+fn own_id_ignored(
+    cluster: &TaskStoreCluster,
+    status: &TaskStoreClusterStatus,
+) -> Option<Condition> {
+    let (policy, id) = (
+        cluster.spec.backup.as_ref()?,
+        &status.identity.as_ref()?.cluster_id,
+    );
+    let is_ignored = policy.restores_when_recreated() && policy.ignore_predecessors.contains(id);
+    let message = format!(
+        "spec.backup.ignorePredecessors lists this store's own ID, {id}, so a recovery would start without its data; \
+         remove the ID, or to start empty, delete this cluster and its PVCs"
+    );
+    (is_ignored && status.successor.is_none()).then(|| yes(Reason::OwnIdIgnored, message))
 }
 
 fn backup_conflict(status: &TaskStoreClusterStatus) -> Option<Condition> {

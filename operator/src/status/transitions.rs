@@ -81,7 +81,7 @@ fn search(old: &Status, new: &Status) -> Option<Transition> {
     new.backup.as_ref()?.predecessors.as_ref()?;
     Some(normal(
         "NoPredecessor",
-        "the bucket has no predecessor, so the store starts empty".into(),
+        "the bucket has no predecessor, or only ignored ones, so the store starts empty".into(),
     ))
 }
 
@@ -227,7 +227,13 @@ fn is_healthy(kind: ConditionType, condition: &Condition) -> bool {
 fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bool {
     use Reason as R;
     let is_expected = match Reason::parse(&condition.reason) {
-        Some(R::NotInitialized | R::Deleting | R::Hibernated | R::SingleReplica) => true,
+        Some(
+            R::NotInitialized
+            | R::WaitingForBackup
+            | R::Deleting
+            | R::Hibernated
+            | R::SingleReplica,
+        ) => true,
         Some(R::CertificatesPending | R::DestinationUnchecked | R::RulesWaitForPods) => true,
         Some(R::TakeoverPending | R::QuotasPending | R::Restoring) => true,
         // Ready reports this.

@@ -17,6 +17,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, Instant};
+use taskstore_api::v1;
 use tempfile::TempDir;
 
 pub const STORE: &str = "store";
@@ -176,6 +177,41 @@ pub async fn same_manifest_recovers(test: TestContext) -> Result<()> {
         Reason::PredecessorFound,
     )
     .await
+}
+
+/// Each recovered store gets one more task, and is deleted as soon as it is Ready.
+pub async fn lost_again_at_once(test: TestContext) -> Result<()> {
+    /// Each takes almost three minutes. The simulator does ten.
+    const ROUNDS: u32 = 3;
+    let mut git = Git::new(&test, 3).await?;
+    git.spec["backup"]["allowTakeover"] = json!(false);
+    let mut store = git.sync().await?;
+    store.ready(3, READY_TIMEOUT).await?;
+    let (ledger, _) = fill(&store, "first").await?;
+    let create = |round: u32| v1::CreateRequest {
+        namespace: "rounds".into(),
+        queue: "tasks".into(),
+        task: Some(v1::NewTask {
+            id: round.to_string(),
+            ..Default::default()
+        }),
+    };
+    for round in 0..ROUNDS {
+        store.client().await?.create(create(round)).await?;
+        git.lose_namespace().await?;
+        store = git.sync().await?;
+        await_reason(&store, ConditionType::Ready, Reason::Serving)
+            .await
+            .with_context(|| format!("recovery {}", round + 1))?;
+    }
+    let client = store.client().await?;
+    for round in 0..ROUNDS {
+        ensure!(
+            client.create(create(round)).await?.existed,
+            "task {round} is lost"
+        );
+    }
+    ledger.check(&client).await
 }
 
 /// The first site is a member that keeps running where the operator cannot see it.

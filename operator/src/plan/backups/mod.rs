@@ -30,7 +30,9 @@ use crate::world::backups::Request;
 use scope::{BackupScope, GRACE_PERIOD, failed, update_status, waiting};
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(scope) = BackupScope::of(draft.cluster, draft.identity) else {
+    let scope = BackupScope::of(draft.cluster, draft.identity);
+    recoverable::note_first_backup(draft, scope.as_ref());
+    let Some(scope) = scope else {
         return disable(draft);
     };
     let (invalid, is_all) = invalid(draft.cluster);
@@ -59,6 +61,9 @@ pub fn plan(draft: &mut Draft<'_>) {
         validation,
         unshipped,
         unrecoverable: recoverable::problem(draft, &scope),
+        heartbeat_problem: scope
+            .shipped(draft.observed)
+            .and_then(|it| it.heartbeat_problem.clone()),
         is_pruning_postponed: pruned.is_some_and(|pruned| pruned.is_postponed),
         verified,
     });

@@ -28,3 +28,22 @@ pub fn problem(draft: &Draft<'_>, scope: &BackupScope<'_>) -> Option<String> {
     );
     known.filter(|_| is_unknown).map(str::to_owned)
 }
+
+/// Lets a recovered store become Ready once it would survive its deletion: its log is shipped, also when it stops.
+pub fn note_first_backup(draft: &mut Draft<'_>, scope: Option<&BackupScope<'_>>) {
+    let ships_at_stop = draft
+        .requests()
+        .at_stop
+        .as_ref()
+        .is_some_and(|it| it.reply != Reply::Pending);
+    let scope = scope.filter(|it| it.policy.restores_when_recreated() && it.policy.log_shipping);
+    let is_done = scope.is_none_or(|scope| {
+        ships_at_stop
+            && scope
+                .shipped(draft.observed)
+                .is_some_and(|it| !it.is_starting)
+    });
+    if let Some(predecessor) = &mut draft.plan.progress.predecessor {
+        predecessor.awaits_backup &= !is_done;
+    }
+}

@@ -6,8 +6,8 @@ use crds::job::{BootstrapStep, Job};
 
 use crate::actions::{MemberAction, VolumeAction};
 use crate::plan::draft::Draft;
-use crate::plan::init::search;
 use crate::plan::maintenance::access;
+use crate::plan::search;
 use crate::plan::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
 

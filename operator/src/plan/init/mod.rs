@@ -7,7 +7,6 @@ pub mod from_pvcs;
 pub mod identity;
 mod leftovers;
 mod restored_pods;
-mod search;
 mod start;
 
 /// An incarnation is the cluster's epoch. Each restore or recovery starts a higher one.

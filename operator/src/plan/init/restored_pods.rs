@@ -8,8 +8,8 @@
 
 use crate::actions::DeleteReason;
 use crate::plan::draft::Draft;
-use crate::plan::init::search;
 use crate::plan::maintenance::objects;
+use crate::plan::search;
 use crate::plan::waiting::Waiting;
 use crate::world::{Phase, Pod, PodPhase, StartMode, recreate_from};
 

@@ -27,6 +27,7 @@ use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
 use crate::plan::roster::MemberRole;
+use crate::plan::search;
 use crate::plan::waiting::Waiting;
 use crate::world::sizes::Resource;
 use crate::world::{
@@ -158,6 +159,7 @@ fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
         record_restored(draft, report);
         match volume.state {
             VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
+            _ if draft.recorded.predecessor.is_some() && !search::record_store(draft, first) => {}
             _ => {
                 draft.step(Job::Restore(RestoreStep::Start(step)));
                 if draft.plan.progress.standby.take().is_some() {

@@ -34,6 +34,7 @@ pub fn begin(
     draft.plan.progress.predecessor = Some(ChosenPredecessor {
         cluster_id: predecessor.to_owned(),
         alive: false,
+        awaits_backup: true,
     });
     // After a lost status, the member may be the standby already.
     let (pod, report) = (

@@ -8,13 +8,13 @@ use crds::job::{BootstrapStep, Job};
 
 pub use self::decision::Volumes;
 use self::decision::{Bucket, Facts, Start, decide};
-use super::search::{self, Search};
 use super::{founders, leftovers};
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::{healing, objects};
 use crate::plan::restore;
 use crate::plan::roster::MemberRole;
+use crate::plan::search::{self, Search};
 use crate::plan::waiting::Waiting;
 use crate::world::{StartMode, uid};
 

@@ -28,8 +28,8 @@ pub fn policy<'a>(draft: &Draft<'a>) -> Option<&'a BackupPolicy> {
         .filter(|it| it.restores_when_recreated())
 }
 
-/// Writes the record of a store that is about to be initialized, so that its loss is noticed even before its first
-/// backup. Returns true once that is done, or if the spec does not ask for it.
+/// Writes the record of a store that is about to serve, so that its loss is noticed even before its first backup.
+/// Returns true once that is done, or if the spec does not ask for it.
 pub fn record_store(draft: &mut Draft<'_>, founder: MemberId) -> bool {
     let Some(policy) = policy(draft).filter(|_| !draft.is_initializing()) else {
         return true;
