@@ -30,6 +30,10 @@ pub async fn macos() -> Result<()> {
         ["check", "--bin", NODE, "--bin", PLUGIN],
     );
     check.env("PYTHONPATH", &zig);
+    // Skips the allocator's build script, because its C code includes headers of the SDK.
+    check.arg(format!(
+        "--config=target.{MACOS_TARGET}.mimalloc.rustc-link-lib=[]"
+    ));
     cross_compile(&mut in_checkout(check), MACOS_TARGET).await?;
 
     let mut storage = cargo(&[
