@@ -24,7 +24,7 @@ run() {
     standby) scenario standby --tasks 100000 --seconds 10 ;;
     celery) cd node/clients/python && PYTHONPATH=src python3 tests/speed.py 3 600 ;;
     typescript) cd node/clients/typescript && npm ci && npm run build && npm ci --prefix bench && node bench/bench.js 3 5000 ;;
-    go) go run -C node/clients/go/bench . -scale 0.3 -taskstore "$TASKSTORE" ;;
+    go) go run -C node/clients/go/bench . -scale 0.3 -taskstore "$TASKSTORE" -postgres "$(pg_config --bindir)" ;;
     *) echo "unknown benchmark: $1" >&2 && exit 2 ;;
   esac
 }
