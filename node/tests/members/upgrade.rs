@@ -7,18 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use limits::LOG_BUDGET_BYTES_MIN;
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
 use state::model::{Feature, Level};
 use storage::version::feature_level_known;
-use taskstore_api::v1;
+use taskstore_api::{Records, v1};
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
-use crate::support::{Cluster, SMALL_LOG, TASKSTORE, TIMEOUT, create_with, get, totals};
+use crate::support::{Cluster, TASKSTORE, TIMEOUT, create_with, get, totals};
 
 const PAYLOAD_BYTES: usize = 2_000;
+const LONG_OUTAGE_TASKS: usize = 312;
 const PACE: Pace = Pace {
     producer_rest: Duration::ZERO,
     worker_rest: Duration::ZERO,
@@ -55,6 +57,13 @@ fn payload_of(id: &str) -> Vec<u8> {
     id.bytes().cycle().take(PAYLOAD_BYTES).collect()
 }
 
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Outage {
+    Short,
+    /// The member misses more than a log holds. So the others reuse every segment, and must send it a snapshot.
+    Long,
+}
+
 /// Three members, and what they must hold.
 struct Upgrade {
     cluster: Cluster,
@@ -64,7 +73,12 @@ struct Upgrade {
 }
 
 impl Upgrade {
-    async fn start(cluster: Cluster) -> Upgrade {
+    async fn start(binary: &str) -> Upgrade {
+        let mut cluster = Cluster::blank(3);
+        for index in 0..3 {
+            cluster.start_binary(index, binary);
+        }
+        cluster.bootstrap().await.unwrap();
         let mut upgrade = Upgrade {
             cluster,
             completed: 0,
@@ -114,29 +128,28 @@ impl Upgrade {
         cluster.until_true("equal state hashes", agree).await;
     }
 
-    /// The member stays down until `missed` more tasks are completed.
-    async fn restart(&mut self, index: usize, binary: &str, missed: usize) {
+    async fn restart(&mut self, index: usize, binary: &str, outage: Outage) {
         println!(
-            "restarting member {} with {binary}, {missed} tasks later",
+            "restarting member {} with {binary}, outage: {outage:?}",
             index + 1
         );
         self.under_load(async |cluster, work| {
             cluster.terminate(index);
             assert!(cluster.exit(index, TIMEOUT).await.success());
-            advance(cluster, work, missed).await;
+            if outage == Outage::Long {
+                tokio::join!(advance(cluster, work, LONG_OUTAGE_TASKS), fill_log(cluster));
+            }
             cluster.start_binary(index, binary);
             catch_up(cluster, work, cluster.until_ready(index)).await;
         })
         .await;
     }
 
-    /// Each member starts from its own files, and then misses more than a `SMALL_LOG` holds. So the others reuse
-    /// every segment, and must send it a snapshot.
+    /// Each member starts from its own files, and then from a snapshot.
     async fn roll(&mut self, binary: &str, expected_level: u32) {
-        let log_tasks = SMALL_LOG.budget_bytes() as usize / PAYLOAD_BYTES;
         for index in 0..3 {
-            self.restart(index, binary, 0).await;
-            self.restart(index, binary, log_tasks + PACE.backlog).await;
+            self.restart(index, binary, Outage::Short).await;
+            self.restart(index, binary, Outage::Long).await;
             assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
         }
     }
@@ -161,6 +174,21 @@ fn queues(cluster: &Cluster) -> Vec<Queue> {
         name: "mail".into(),
     };
     (0..3).map(queue).collect()
+}
+
+/// Overwrites one record, so that the state does not grow.
+async fn fill_log(cluster: &Cluster) {
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
+    let records = Records::new(client, "shop");
+    let put = v1::Put {
+        key: "filler".into(),
+        value: vec![1; 512 << 10].into(),
+        ..Default::default()
+    };
+    for _ in 0..LOG_BUDGET_BYTES_MIN / put.value.len() as u64 {
+        let write = records.write().effect(v1::effect::Effect::Put(put.clone()));
+        write.send().await.unwrap();
+    }
 }
 
 /// Waits for a member under load. A leader of an earlier release can leave it behind for as long as the load lasts, so
@@ -190,14 +218,9 @@ async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
 #[ignore = "cargo verify upgrade runs this with the program that TASKSTORE_EARLIER names"]
 async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     let earlier = std::env::var("TASKSTORE_EARLIER").unwrap();
-    let mut cluster = Cluster::blank(3);
+    let mut upgrade = Upgrade::start(&earlier).await;
     for index in 0..3 {
-        cluster.start_binary(index, &earlier);
-    }
-    cluster.bootstrap().await.unwrap();
-    let mut upgrade = Upgrade::start(cluster).await;
-    for index in 0..3 {
-        upgrade.restart(index, TASKSTORE, 0).await;
+        upgrade.restart(index, TASKSTORE, Outage::Short).await;
     }
     upgrade.finalize().await;
 }
@@ -205,7 +228,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
 /// Holds the level of the earlier binary, goes back to that binary, upgrades again and finalizes.
 async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
     let earlier = std::env::var(variable).unwrap();
-    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
+    let mut upgrade = Upgrade::start(&earlier).await;
     if Level(level).has(Feature::Checkpoints) {
         // Then the next roll leaves each member with files from a delta, which the earlier version must read.
         upgrade.roll(TASKSTORE, level).await;
