@@ -204,8 +204,8 @@
   violates: Lag
   edits:
     - file: node/member/src/replication/follower.rs
-      find: self.transfers.attempt.is_none()
-      replace: BUG && self.matched + 1_000 >= commits.last() || self.transfers.attempt.is_none()
+      find: "!self.is_stalled"
+      replace: BUG && self.matched + 1_000 >= commits.last() || !self.is_stalled
 - name: resize-counts-before-it-is-done
   violates: Autoscaling
   edits:
