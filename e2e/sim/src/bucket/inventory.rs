@@ -1,5 +1,7 @@
 //! Records what the bucket holds and what status says about it, and checks the two after each change.
 
+use std::time::UNIX_EPOCH;
+
 use backup::encryption::{decrypt, is_encrypted};
 use backup::log::segment;
 use bytes::Bytes;
@@ -74,7 +76,9 @@ pub fn promised(store: &Value) {
     };
     let status = &store["status"]["backup"];
     let gaps = items(&status["gaps"]).iter();
+    let run_started = (sim_os::wall_time() - sim_os::now()).duration_since(UNIX_EPOCH);
     let promise = Promise {
+        run_started_ms: run_started.expect("a recent time").as_millis() as u64,
         keep_count: store["spec"]["backup"]["keep"]["count"]
             .as_u64()
             .expect("a count") as usize,

@@ -29,6 +29,8 @@ pub struct History {
     evictions: BTreeMap<u16, usize>,
     /// By incarnation and log index. The bucket keeps incarnations unique across all stores.
     entries: BTreeMap<(u16, u64), Entry>,
+    /// When each entry was first applied.
+    pub applied_at: BTreeMap<(u16, u64), Duration>,
     /// By incarnation and term.
     pub leaders: BTreeMap<(u16, u64), MemberId>,
     /// The incarnations and terms of which an entry was applied.
@@ -145,6 +147,7 @@ impl History {
         now: Duration,
     ) -> Result<(), Violation> {
         self.revisions.entry(entry.revision).or_insert(now);
+        self.applied_at.entry((incarnation, index)).or_insert(now);
         self.committed_terms.insert((incarnation, entry.term));
         let first = *self.entries.entry((incarnation, index)).or_insert(entry);
         let detail = || {

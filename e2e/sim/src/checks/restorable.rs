@@ -34,6 +34,7 @@ pub struct Backup {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Promise {
     pub keep_count: usize,
+    pub run_started_ms: u64,
     pub from_ms: u64,
     pub to_ms: u64,
     pub gaps_ms: Vec<RangeInclusive<u64>>,
@@ -82,8 +83,15 @@ pub fn check(history: &History, incarnation: u16) -> Result<(), Violation> {
     }
     // Status follows retention with a delay, so `is_lost` spares what is older than the retained backups.
     let promise = &archive.promise;
+    // A slow write is stamped long before it commits. A backup in between rightly lacks it.
+    let is_committed_in_time = |index: u64| {
+        let after = history.applied_at[&(incarnation, index)];
+        promise.run_started_ms + (after.as_millis() as u64) < promise.to_ms
+    };
     let mut entries = history.entry_times(incarnation);
-    match entries.find(|(index, ms)| is_lost(index) && promise.covers(*ms)) {
+    match entries
+        .find(|(index, ms)| is_lost(index) && promise.covers(*ms) && is_committed_in_time(*index))
+    {
         Some((index, ms)) if !history.has_clock_jumped() => broken(
             Invariant::RestoreWindow,
             format!("{}, but its time {ms} is in {promise:?}", lacks(index)),

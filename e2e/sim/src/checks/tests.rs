@@ -421,4 +421,6 @@ fn the_restore_window_lists_its_gaps() {
         it.promise.gaps_ms.push(30..=40);
     };
     assert_eq!(bucket_after(with_gap), None);
+    let commits_later = |it: &mut Archive| (it.promise.to_ms, it.promise.run_started_ms) = (40, 41);
+    assert_eq!(bucket_after(commits_later), None);
 }
