@@ -119,23 +119,13 @@ async fn deletable<'a>(
     let oldest = oldest.unwrap_or(u64::MAX);
     let mut deletable = Vec::new();
     for backup in expendable {
-        let is_link = backup.index > oldest && starts_chain(archive, backup.index + 1).await?;
+        let is_link =
+            backup.index > oldest && ship::starts_chain(archive, backup.index + 1).await?;
         if !is_link {
             deletable.push(&backup.name);
         }
     }
     Ok(deletable)
-}
-
-/// Whether a chain starts at this segment. Assumed true if the segment is unreadable, so that the backup before it is
-/// kept.
-async fn starts_chain(archive: &Archive, first_index: u64) -> Result<bool, Error> {
-    match ship::read(archive, first_index).await {
-        Ok(segment) => Ok(segment.starts_chain()),
-        Err(Error::Missing { .. }) => Ok(false),
-        Err(error) if error.is_final_or_forbidden() => Ok(true),
-        Err(error) => Err(error),
-    }
 }
 
 /// Deletes the log segments that no backup needs. Keeps them all if there is no backup, or if one is unreadable and its

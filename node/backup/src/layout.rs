@@ -129,6 +129,12 @@ impl BackupName {
         BackupName(format!("{CHAIN}{index}-{now_ms}"))
     }
 
+    pub fn is_repair(&self) -> bool {
+        self.0
+            .strip_prefix(CHAIN)
+            .is_some_and(|it| it.contains('-'))
+    }
+
     /// The last log index of a backup that starts a chain.
     pub fn chain_index(&self) -> Option<u64> {
         self.0.strip_prefix(CHAIN)?.split('-').next()?.parse().ok()

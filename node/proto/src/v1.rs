@@ -1049,7 +1049,7 @@ impl ::prost::Name for ShipLogRequest {
         "/taskstore.v1.ShipLogRequest".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogShipped {
     /// Last entry in the bucket. Absent until the member has found the end of the shipped log.
     #[prost(message, optional, tag = "1")]
@@ -1063,8 +1063,7 @@ pub struct LogShipped {
     /// Why shipping is stalled. Empty if it is working or about to start.
     #[prost(string, tag = "4")]
     pub problem: ::prost::alloc::string::String,
-    /// Start of a gap in the shipped log, by the store's clock. No point-in-time restore can target a time between this
-    /// and gap_to_ms. 0 if there is no gap.
+    /// The newest of `gaps`. 0 if there is none.
     #[prost(uint64, tag = "5")]
     pub gap_from_ms: u64,
     #[prost(uint64, tag = "6")]
@@ -1088,6 +1087,15 @@ pub struct LogShipped {
     /// Why the last heartbeats failed. Empty after a single failure.
     #[prost(string, tag = "12")]
     pub heartbeat_problem: ::prost::alloc::string::String,
+    /// Gaps in the shipped log since oldest_backup_ms, oldest first.
+    #[prost(message, repeated, tag = "13")]
+    pub gaps: ::prost::alloc::vec::Vec<LogGap>,
+    /// The store's clock at the oldest backup, as of the last search for gaps. 0 if unknown.
+    #[prost(uint64, tag = "14")]
+    pub oldest_backup_ms: u64,
+    /// The member is searching the bucket, so `gaps` may lack some before shipped_to.
+    #[prost(bool, tag = "15")]
+    pub finding_gaps: bool,
 }
 impl ::prost::Name for LogShipped {
     const NAME: &'static str = "LogShipped";
@@ -1097,6 +1105,24 @@ impl ::prost::Name for LogShipped {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.LogShipped".into()
+    }
+}
+/// No point-in-time restore can target a time between these two, by the store's clock.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogGap {
+    #[prost(uint64, tag = "1")]
+    pub from_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub to_ms: u64,
+}
+impl ::prost::Name for LogGap {
+    const NAME: &'static str = "LogGap";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.LogGap".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.LogGap".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

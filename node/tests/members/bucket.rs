@@ -63,7 +63,8 @@ async fn outage(
     client.create(create("before")).await.unwrap();
     work(&client, before).await;
     let first = cluster.ship(bucket.destination()).await;
-    assert_eq!((first.chains_started, first.gap_to_ms), (1, 0));
+    assert_eq!(first.chains_started, 1);
+    assert_eq!(with_gaps(cluster, bucket).await.gaps, []);
 
     bucket.toggle_outage().unwrap();
     // Each snapshot may purge the log after an earlier one.
@@ -81,6 +82,21 @@ async fn outage(
     (first, reports.unwrap())
 }
 
+/// Returns the first report whose gaps are complete.
+async fn with_gaps(cluster: &Cluster, bucket: &Bucket) -> v1::LogShipped {
+    let mut stream = cluster
+        .ship_log(0, Some(bucket.destination()))
+        .await
+        .unwrap();
+    loop {
+        let report = tokio::time::timeout(TIMEOUT, stream.message()).await;
+        let report = report.unwrap().unwrap().unwrap();
+        if report.shipped_to.is_some() && !report.finding_gaps {
+            return report;
+        }
+    }
+}
+
 /// How many entries of the largest size the smallest log holds.
 const LOG: usize = LOG_BUDGET_BYTES_MIN as usize / PAYLOAD_BYTES_MAX;
 
@@ -89,8 +105,8 @@ const LOG: usize = LOG_BUDGET_BYTES_MIN as usize / PAYLOAD_BYTES_MAX;
 async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
     let cluster = Cluster::serving(1).await;
     let bucket = new_bucket();
-    let (_, again) = outage(&cluster, &bucket, (LOG / 8, LOG * 3 / 8)).await;
-    let again = again.last().unwrap();
+    outage(&cluster, &bucket, (LOG / 8, LOG * 3 / 8)).await;
+    let again = with_gaps(&cluster, &bucket).await;
     let facts = (
         again.chains_started,
         again.gap_to_ms,
@@ -105,7 +121,8 @@ async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported()
     let bucket = new_bucket();
     // This work exceeds the log's budget, so entries that were not shipped are gone.
     let (first, mut reports) = outage(&cluster, &bucket, (0, LOG + 30)).await;
-    let again = reports.pop().unwrap();
+    reports.pop();
+    let again = with_gaps(&cluster, &bucket).await;
     // The member writes a whole backup first. Until then no waiting entry is in the bucket.
     assert!(reports.iter().all(|report| report.starting), "{reports:?}");
     assert_eq!((again.chains_started, again.problem.as_str()), (1, ""));
@@ -113,6 +130,12 @@ async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported()
         again.gap_from_ms >= first.wall_time_ms && again.gap_to_ms > again.gap_from_ms,
         "{again:?}"
     );
+    // A later shipper continues the new chain, and still reports the gap.
+    cluster.client(&[0]).create(create("after")).await.unwrap();
+    cluster.ship(bucket.destination()).await;
+    cluster.ship_log(0, None).await.unwrap();
+    let later = with_gaps(&cluster, &bucket).await;
+    assert_eq!((later.chains_started, &later.gaps), (0, &again.gaps));
     let listed = run_backup(&bucket, &["list", "--json"]).json();
     let last = again.shipped_to.map_or(0, |to| to.index);
     let newest = listed[1]["name"].as_str().expect("two chains").to_owned();

@@ -342,7 +342,7 @@ async fn follow_shipping(
         tokio::select! {
             message = stream.message() => {
                 let Some(message) = message? else { return Ok(()) };
-                if let Some(last) = &message.shipped_to {
+                if let Some(last) = message.shipped_to.filter(|_| !message.finding_gaps) {
                     end = (timestamp(message.wall_time_ms).or(end.0), last.index);
                 }
                 current = current.then(message, clock::now());

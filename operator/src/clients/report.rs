@@ -255,15 +255,25 @@ impl Shipping {
             && message.starting == self.is_starting;
         // The end of a gap is rounded up, because a restore to the second before would still end in the gap.
         let rounded_up = |ms: u64| timestamp(ms.saturating_add(999)).filter(|_| ms > 0);
+        // An earlier version reports only this one.
+        let newest = (message.gap_from_ms, message.gap_to_ms);
+        let gaps = message
+            .gaps
+            .iter()
+            .map(|it| (it.from_ms, it.to_ms))
+            .chain([newest]);
         Self {
             to: self.to,
             to_index: self.to_index,
             is_starting: message.starting,
             problem: message.problem,
             since: if is_as_before { self.since } else { now },
-            gap: timestamp(message.gap_from_ms).zip(rounded_up(message.gap_to_ms)),
+            gaps: gaps
+                .filter_map(|(from, to)| timestamp(from).zip(rounded_up(to)))
+                .collect(),
+            oldest_backup: rounded_up(message.oldest_backup_ms),
             behind: Duration::from_millis(message.behind_ms),
-            from: rounded_up(message.chain_from_ms),
+            from: rounded_up(message.chain_from_ms).filter(|_| !message.finding_gaps),
             successor: Some(message.successor).filter(|id| !id.is_empty()),
             heartbeat_problem: Some(message.heartbeat_problem).filter(|it| !it.is_empty()),
             unrecoverable: Some(message.unrecoverable).filter(|it| !it.is_empty()),

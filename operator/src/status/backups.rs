@@ -43,7 +43,6 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let shipped = shipping.and_then(|report| report.to).map(Time);
     // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
     let shipped_from = shipping.and_then(|report| report.from).map(Time);
-    let recoverable_from = taken.min();
     // The times just before a backup can be restored only once the log has reached it.
     let shipped_index = shipping.map_or(0, |report| report.to_index);
     let reached = completed.iter().filter(|one| {
@@ -52,8 +51,13 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let reached = reached.filter_map(|one| one.taken_at.clone()).max();
     // A base backup counts like any other. The end of the log is rounded down and reported late, so it can precede it.
     let restorable = reached.max(shipped).max(shipped_from.clone());
-    let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
-    let reported = shipping.and_then(|report| report.gap);
+    // A backup that completes late may precede the log, so only a search for gaps moves the start back.
+    let searched_from = shipping.and_then(|report| report.oldest_backup).map(Time);
+    let searched_from = searched_from.or(old.recoverable_from.clone());
+    let recoverable_from = taken.min().or(old.recoverable_from).or(shipped_from);
+    let recoverable_from = recoverable_from.max(searched_from.filter(|_| policy.log_shipping));
+    let reported = shipping.into_iter().flat_map(|report| report.gaps.clone());
+    let known = gaps::next(known, reported, None);
     let found_by_test = || {
         let result = progress.last_drill.as_ref();
         let result = result.filter(|result| policy.log_shipping && result.gap.is_some())?;
@@ -63,7 +67,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
         let is_late = restored.log_id <= newest.log_id?;
         unreported_gap(newest, &completed, &known).filter(|_| !is_late)
     };
-    let gap = reported.or_else(found_by_test);
+    let gap = found_by_test();
     let success = completed.iter().filter_map(|one| one.completed_at.clone());
     Some(BackupStatus {
         last_success: success.max().or(old.last_success),
@@ -77,8 +81,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
 }
 
 /// Returns the period between the two newest backups, unless a known gap overlaps it. This is for a restore test that
-/// found the log between them incomplete although no gap was reported: an object is missing from the bucket, or the
-/// shipper died before it could report the gap.
+/// found the log between them incomplete although no gap was reported: an object is missing from the bucket.
 fn unreported_gap(
     newest: &TaskStoreBackupStatus,
     completed: &[&TaskStoreBackupStatus],

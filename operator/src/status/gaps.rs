@@ -1,5 +1,5 @@
-//! Tracks gaps in the shipped log. Only the current shipper can report one, so a gap stays in status until it is older
-//! than the oldest restorable time.
+//! Tracks gaps in the shipped log. There is not always a shipper to report them, so a gap stays in status until it is
+//! older than the oldest restorable time.
 
 use crds::status::LogGap;
 use jiff::Timestamp;
@@ -9,13 +9,13 @@ use crate::world::rfc3339;
 
 const GAPS_MAX: usize = 10;
 
-/// Merges the newly reported gap, which may already be known, into the list. Oldest first.
+/// Merges the reported gaps, which may already be known, into the list. Oldest first.
 pub fn next(
     mut gaps: Vec<LogGap>,
-    reported: Option<(Timestamp, Timestamp)>,
+    reported: impl IntoIterator<Item = (Timestamp, Timestamp)>,
     recoverable_from: Option<&Time>,
 ) -> Vec<LogGap> {
-    if let Some((mut from, mut to)) = reported {
+    for (mut from, mut to) in reported {
         gaps.retain(|known| {
             let is_apart = known.to.0 < from || to < known.from.0;
             if !is_apart {

@@ -175,7 +175,9 @@ pub struct Shipping {
     pub problem: String,
     /// Time of the last transition between starting, working and failing.
     pub since: Timestamp,
-    pub gap: Option<(Timestamp, Timestamp)>,
+    /// Complete from `oldest_backup` up to `to`.
+    pub gaps: Vec<(Timestamp, Timestamp)>,
+    pub oldest_backup: Option<Timestamp>,
     /// Shipping lag at the last upload. Zero if under a minute.
     pub behind: Duration,
     /// Start of the log in the bucket, if this member started it.

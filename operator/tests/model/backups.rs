@@ -362,7 +362,7 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     assert_eq!([state, reason], ["True", "DestinationAccepted"]);
     assert_eq!(words, "backups and the log are written to s3://bucket");
     let gap = Reply::Received(Shipping {
-        gap: Some((at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))),
+        gaps: vec![(at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))],
         ..Shipping::default()
     });
     let (state, _, words) = hear(&mut world, gap);
@@ -407,6 +407,23 @@ fn the_restore_window_never_ends_before_a_base_backup() {
     world.run();
     let backup = world.status().backup.expect("it is in status");
     assert_eq!(backup.recoverable_to, Some(Time(base)));
+}
+
+#[test]
+fn the_restore_window_starts_no_earlier_than_the_search_for_gaps() {
+    let mut world = backed_up();
+    let first = world.status().backup.unwrap().recoverable_from.unwrap().0;
+    let later = first + jiff::SignedDuration::from_secs(5);
+    for (oldest_backup, expected) in [(Some(later), later), (None, later), (Some(first), first)] {
+        let request = world.objects.backups.requests.shipping.as_mut();
+        request.expect("the log is shipped").reply = Reply::Received(Shipping {
+            oldest_backup,
+            ..Shipping::default()
+        });
+        world.run();
+        let from = world.status().backup.unwrap().recoverable_from;
+        assert_eq!(from, Some(Time(expected)), "{oldest_backup:?}");
+    }
 }
 
 #[test]
@@ -609,7 +626,7 @@ fn a_bucket_that_is_down_for_all_causes_few_writes() {
     assert_eq!(back.last().expect("it is in status").0, "True");
 }
 
-/// Neither the next shipper nor the next operator knows about the gap, so status must keep it.
+/// The next shipper has yet to find the gap, so status must keep it.
 #[test]
 fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     let mut world = backed_up();
@@ -619,7 +636,7 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     let order = order.expect("it was given");
     let shipper = order.call.member;
     order.reply = Reply::Received(Shipping {
-        gap: Some((before, world.now)),
+        gaps: vec![(before, world.now)],
         ..Shipping::default()
     });
     world.run();

@@ -32,11 +32,8 @@ pub async fn tail(archive: &Archive, near: u64, skip_unreadable: bool) -> Result
         Err(error) if skip_unreadable && error.is_unreadable() => {
             tracing::warn!(%error, "cannot continue the shipped log");
             let index = ship::newest(archive, near).await?.unwrap_or_default();
-            let complete = complete(archive).await?;
-            // Entries up to that segment may be unreadable too, so only the time of the last backup is certain.
-            let wall_time_ms = complete.last().map_or(0, |backup| backup.wall_time_ms);
             let at_least = Position { term: 0, index };
-            Ok(Tail::Unreadable(End::of_backup(at_least, wall_time_ms)))
+            Ok(Tail::Unreadable(End::of_backup(at_least, 0)))
         }
         end => Ok(end?.map_or(Tail::Nothing, Tail::Open)),
     }
@@ -46,28 +43,13 @@ pub async fn tail(archive: &Archive, near: u64, skip_unreadable: bool) -> Result
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Start {
     pub end: End,
-    /// The time span that no restore can reach, by the store's clock: from the end of the previous chain to the
-    /// start of this one.
-    pub gap_ms: Option<(u64, u64)>,
     /// Whether a backup was made for this start.
     pub is_new: bool,
 }
 
 impl Start {
-    fn after(end: End, ended: Option<End>) -> Start {
-        Start {
-            end,
-            gap_ms: ended.map(|ended| (ended.wall_time_ms, end.wall_time_ms)),
-            is_new: false,
-        }
-    }
-
-    /// There is no gap if another member has continued the log instead.
-    fn leaving_gap(self, from: Option<End>) -> Start {
-        Start {
-            is_new: self.is_new,
-            ..Start::after(self.end, from.filter(|_| self.is_new))
-        }
+    fn after(end: End) -> Start {
+        Start { end, is_new: false }
     }
 }
 
@@ -101,9 +83,7 @@ async fn resume_after(
         return Ok(None);
     };
     let next = source.committed(newest.last.index + 1, 0).await?;
-    // If no log was shipped before, nothing between the backups can be restored.
-    let oldest = complete.first().filter(|_| complete.len() > 1).map(end_of);
-    Ok(next.map(|_| Start::after(newest, ended.or(oldest))))
+    Ok(next.map(|_| Start::after(newest)))
 }
 
 /// Like `resume`, but if needed first writes a new backup from `take_snapshot`. Any member may call it again after any
@@ -119,21 +99,10 @@ pub async fn start(
     if let Some(start) = resume_after(&complete, ended, source).await? {
         return Ok(start);
     }
-    let gap_from = ended.or(complete.first().map(end_of));
     // A chain may consist of a backup without any segment.
     let ended = ended.or(complete.last().map(end_of));
     let name = BackupName::of_chain;
-    let start = back_up(archive, ended, &complete, chain_backup, name, take_snapshot).await?;
-    // A store's first scheduled backup may have completed meanwhile, and no log follows it either.
-    let gap_from = match gap_from {
-        None => self::complete(archive)
-            .await?
-            .first()
-            .map(end_of)
-            .filter(|it| it.last < start.end.last),
-        known => known,
-    };
-    Ok(start.leaving_gap(gap_from))
+    back_up(archive, ended, &complete, chain_backup, name, take_snapshot).await
 }
 
 /// Starts a chain after a new backup, because a restore could not get from the newest one to `ended`.
@@ -145,7 +114,7 @@ pub async fn repair(
 ) -> Result<Start, Error> {
     let (complete, now_ms) = (complete(archive).await?, chain_backup.now_ms);
     let name = |index| BackupName::of_repair(index, now_ms);
-    let start = back_up(
+    back_up(
         archive,
         Some(ended),
         &complete,
@@ -153,10 +122,7 @@ pub async fn repair(
         name,
         take_snapshot,
     )
-    .await?;
-    // Nobody knows how far back the damage goes.
-    let beginning = End::of_backup(Position::default(), 0);
-    Ok(start.leaving_gap(Some(complete.first().map_or(beginning, end_of))))
+    .await
 }
 
 async fn back_up(
@@ -186,7 +152,7 @@ async fn back_up(
     // useless.
     match end(archive, snapshot.position().index).await {
         Ok(Some(found)) if ended.is_none_or(|ended| found.last > ended.last) => {
-            return Ok(Start::after(found, None));
+            return Ok(Start::after(found));
         }
         Err(error) if !error.is_unreadable() => return Err(error),
         _ => {}
@@ -194,7 +160,7 @@ async fn back_up(
     tracing::warn!(name = %manifest.name, "starting a new chain of the shipped log");
     Ok(Start {
         is_new: true,
-        ..Start::after(end_of(&manifest), None)
+        end: end_of(&manifest),
     })
 }
 

@@ -13,6 +13,7 @@
 //! has its next entry any more. A new chain then starts right after a backup.
 
 pub mod chain;
+pub mod gaps;
 pub(crate) mod prefetch;
 pub mod replay;
 pub mod segment;

@@ -36,6 +36,8 @@ pub struct End {
 pub enum Step {
     /// The log in the bucket now ends here.
     Shipped(End),
+    /// The next entry was purged, but another member has shipped up to here, perhaps after a gap.
+    Skipped(End),
     /// Nothing new is committed.
     Idle,
     /// The next entry was purged from this member's log, and no member has shipped it. The chain has ended; the next
@@ -90,6 +92,7 @@ pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> 
 }
 
 /// Ships all entries up to `last_index`, one segment at a time. Advances `end` and calls `each` after every segment.
+/// Any other step ends the round.
 pub async fn round(
     archive: &Archive,
     end: &mut End,
@@ -115,7 +118,7 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         // useless.
         let found = self::end(archive, from).await?;
         let further = found.filter(|found| found.last > end.last);
-        return Ok(further.map_or(Step::Gap, Step::Shipped));
+        return Ok(further.map_or(Step::Gap, Step::Skipped));
     };
     let Some(last) = entries.last() else {
         return Ok(Step::Idle);
@@ -213,6 +216,16 @@ pub async fn read(archive: &Archive, first_index: u64) -> Result<Segment, Error>
         decode(&bytes, &object, &archive.lineage, first_index)
     })
     .await
+}
+
+/// Whether a chain starts at this segment. Assumed true if the segment is unreadable.
+pub(crate) async fn starts_chain(archive: &Archive, first_index: u64) -> Result<bool, Error> {
+    match read(archive, first_index).await {
+        Ok(segment) => Ok(segment.starts_chain()),
+        Err(Error::Missing { .. }) => Ok(false),
+        Err(error) if error.is_final_or_forbidden() => Ok(true),
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns the first indexes of the first `count_max` segments that begin at `from` or later, sorted.

@@ -111,7 +111,7 @@ async fn starting_a_chain() {
             start(&ours(bucket), ended, &log, chain_backup, cut).await
         };
         let whole = begin(&undisturbed).await.expect("nothing is in its way");
-        assert!(whole.is_new && whole.gap_ms.is_some() == ended.is_some());
+        assert!(whole.is_new);
         for at in 0.. {
             assert!(at < REQUESTS_MAX, "it never ends");
             let mut is_over = false;
@@ -123,11 +123,7 @@ async fn starting_a_chain() {
                 assert!(!is_over || first.is_ok(), "{first:?}");
                 let sound = bucket_over(memory.clone());
                 let found = begin(&sound).await.expect("nothing is in its way");
-                assert_eq!(
-                    (found.end, found.gap_ms),
-                    (whole.end, whole.gap_ms),
-                    "after request {at} was {fault:?}"
-                );
+                assert_eq!(found.end, whole.end, "after request {at} was {fault:?}");
                 let mut found = found.end;
                 assert_eq!(proven(&memory).await.len(), 1);
                 round(&ours(&sound), &mut found, behind + 20, &log, |_| {})

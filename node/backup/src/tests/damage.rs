@@ -90,7 +90,7 @@ async fn ship_all(bucket: &Bucket, backup: Position) -> Position {
         match step(&ours(bucket), &end, &log).await.expect("shipped") {
             Step::Shipped(next) => end = next,
             Step::Idle => return end.last,
-            Step::Gap => panic!("nothing is gone"),
+            Step::Gap | Step::Skipped(_) => panic!("nothing is gone"),
         }
     }
 }

@@ -15,7 +15,7 @@ use super::rig::{
 use crate::bucket::Bucket;
 use crate::delete::prune;
 use crate::error::{Access, Error};
-use crate::log::chain::{ChainBackup, Tail, resume, start, tail};
+use crate::log::chain::{ChainBackup, Tail, start, tail};
 use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
 use crate::log::ship::{End, Step, end, first_indexes, round, step};
 use crate::retention::RetentionPolicy;
@@ -209,7 +209,7 @@ async fn parallel_chains_are_read_as_one_whichever_ends_first() {
                 match step(&ours(&bucket), end, &log).await.expect("shipped") {
                     Step::Shipped(next) => *end = next,
                     Step::Idle => {}
-                    Step::Gap => panic!("nothing is gone"),
+                    Step::Gap | Step::Skipped(_) => panic!("nothing is gone"),
                 }
             }
         }
@@ -339,21 +339,6 @@ async fn a_key_used_only_before_a_backup_can_be_removed() {
     );
 }
 
-#[tokio::test]
-async fn without_a_shipped_log_the_time_between_backups_is_a_gap() {
-    let bucket = bucket_over(Arc::new(InMemory::new()));
-    let (early, late) = (cut("early", 1), cut("late", 22));
-    let log = log(late.handle.position().index + 5);
-    let mut whole = Vec::new();
-    for (cut, name) in [(&early, "b-1"), (&late, "b-2")] {
-        whole.push(backed_up(&bucket, cut, name).await.wall_time_ms);
-        let begun = resume(&ours(&bucket), None, &log).await;
-        let begun = begun.expect("listed").expect("the log has what comes next");
-        let gap_ms = (whole.len() > 1).then(|| (whole[0], whole[1]));
-        assert_eq!(begun.gap_ms, gap_ms, "{name}");
-    }
-}
-
 /// The key of the last segment is lost. Later entries are still shipped and restored.
 #[tokio::test]
 async fn shipping_continues_after_an_unreadable_last_segment() {
@@ -389,7 +374,7 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
     let behind = begin(&early).await;
     assert!(matches!(behind, Err(Error::Behind(_))), "{behind:?}");
     let begun = begin(&late).await.expect("started");
-    assert!(begun.is_new && begun.gap_ms.is_some(), "{begun:?}");
+    assert!(begun.is_new, "{begun:?}");
     log.committed.store(u64::MAX, Ordering::Relaxed);
     ship(&bucket, &log, begun.end).await;
     let entries = replayed(&bucket, begun.end.last, RecoveryTarget::Latest).await;
@@ -412,7 +397,7 @@ async fn a_returning_member_continues_after_what_others_shipped() {
     log.committed.store(100, Ordering::Relaxed);
     log.first.store(70, Ordering::Relaxed);
     let found = step(&ours(&bucket), &away, &log).await.expect("asked");
-    assert_eq!(found, Step::Shipped(others));
+    assert_eq!(found, Step::Skipped(others));
     ship(&bucket, &log, others).await;
     let entries = replayed(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries);

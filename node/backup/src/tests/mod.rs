@@ -6,6 +6,7 @@ mod damage;
 mod encrypted;
 pub mod entries;
 pub mod faults;
+mod gaps;
 mod golden;
 mod interrupted;
 mod log;

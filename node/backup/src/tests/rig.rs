@@ -127,6 +127,14 @@ pub fn cut(salt: &str, large: usize) -> Cut {
     cut_of(&world, world.state.tables().meta.feature_level)
 }
 
+/// Takes a snapshot after this entry of `entries::log`, with its time.
+pub fn cut_at(index: u64) -> Cut {
+    let mut world = World::new();
+    (world.index, world.wall_time_ms) = (index - 1, super::entries::time_at(index));
+    world.create("q", vec![task("t")]);
+    cut_of(&world, world.state.tables().meta.feature_level)
+}
+
 /// Takes a snapshot of this feature level, which may be that of a later version.
 pub fn cut_at_level(feature_level: Level) -> Cut {
     cut_of(&World::new(), feature_level)

@@ -133,7 +133,12 @@ async fn catch_up(
             running.check_history(archive, found).await?
         }
     };
-    let step = round(archive, &mut at, applied, running, |_| {}).await?;
+    let step = loop {
+        match round(archive, &mut at, applied, running, |_| {}).await? {
+            Step::Skipped(found) => at = found,
+            step => break step,
+        }
+    };
     *end = Some(at);
     if step == Step::Gap {
         *end = after_backup(Some(at)).await.ok();

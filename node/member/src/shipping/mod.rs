@@ -3,6 +3,7 @@
 
 mod at_stop;
 mod departure;
+mod gaps;
 mod heartbeat;
 mod monitor;
 mod shipper;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::ShippingSpec;
+use super::gaps::GapFinder;
 use super::monitor::Monitor;
 use crate::backups::Backups;
 use crate::log_id;
@@ -43,6 +44,7 @@ pub(super) struct Shipper {
     spec: ShippingSpec,
     shipped: watch::Sender<LogShipped>,
     monitor: Monitor,
+    gaps: GapFinder,
     /// Since the last failure.
     took_snapshot: AtomicBool,
 }
@@ -58,6 +60,7 @@ impl Shipper {
             running,
             backups,
             spec,
+            gaps: GapFinder::new(shipped.clone()),
             shipped,
             monitor: Monitor::default(),
             took_snapshot: AtomicBool::default(),
@@ -69,7 +72,7 @@ impl Shipper {
             .monitor
             .run(&client, &self.running, &self.spec.target, &self.shipped);
         let usage = usage::keep_recording(&self.running, &self.spec.target);
-        tokio::join!(self.keep_shipping(), monitor, usage);
+        tokio::join!(self.keep_shipping(), self.gaps.run(), monitor, usage);
     }
 
     async fn keep_shipping(&self) {
@@ -109,7 +112,9 @@ impl Shipper {
         let archive = self.spec.target.archive(&identity).await?;
         let rate_limit = Some(self.spec.bytes_per_second_max);
         let mut at = match self.running.shipped_tail(&archive, skip_unreadable).await? {
-            Tail::Open(end) => self.running.check_history(&archive, end).await?,
+            Tail::Open(end) => {
+                self.skip_to(&archive, self.running.check_history(&archive, end).await?)
+            }
             Tail::Nothing => self.start_chain(&archive, None, rate_limit, hold).await?,
             Tail::Unreadable(end) => {
                 self.start_chain(&archive, Some(end), rate_limit, hold)
@@ -151,8 +156,12 @@ impl Shipper {
                 self.note(at, waits_since);
             };
             let (last_index, _) = source.applied();
-            let round = round(&archive, &mut at, last_index, source, note);
-            if round.await? == Step::Gap {
+            let step = round(&archive, &mut at, last_index, source, note).await?;
+            if let Step::Skipped(end) = step {
+                at = self.skip_to(&archive, end);
+                continue;
+            }
+            if step == Step::Gap {
                 hold.retain_after(u64::MAX);
                 // If the entries after the last backup were purged before that backup was complete, the next
                 // one runs without a limit.
@@ -218,7 +227,7 @@ impl Shipper {
                 chain::start(archive, ended, source, backup, || self.snapshot(hold)).await?
             }
         };
-        Ok(self.set_started(start))
+        Ok(self.set_started(archive, start))
     }
 
     async fn repair(
@@ -232,7 +241,7 @@ impl Shipper {
         let _permit = self.backups.permit().await;
         let backup = self.chain_backup(bytes_per_second_max);
         let start = chain::repair(archive, ended, backup, || self.snapshot(hold)).await?;
-        Ok(self.set_started(start))
+        Ok(self.set_started(archive, start))
     }
 
     fn chain_backup(&self, bytes_per_second_max: Option<u64>) -> ChainBackup {
@@ -259,12 +268,22 @@ impl Shipper {
         });
     }
 
-    fn set_started(&self, start: Start) -> End {
+    /// Another member may have left a gap before `end`.
+    fn skip_to(&self, archive: &Archive, end: End) -> End {
+        let is_known = {
+            let shipped = self.shipped.borrow();
+            shipped.shipped_to == Some(log_id(end.last)) && !shipped.finding_gaps
+        };
+        if !is_known {
+            self.gaps.request(archive, end);
+        }
+        end
+    }
+
+    fn set_started(&self, archive: &Archive, start: Start) -> End {
+        self.gaps.request(archive, start.end);
         self.shipped.send_modify(|shipped| {
             shipped.chains_started += u64::from(start.is_new);
-            if let Some(gap_ms) = start.gap_ms {
-                (shipped.gap_from_ms, shipped.gap_to_ms) = gap_ms;
-            }
             shipped.chain_from_ms = start.end.wall_time_ms;
         });
         start.end

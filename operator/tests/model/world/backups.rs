@@ -523,7 +523,7 @@ impl World {
                         is_starting: false,
                         problem,
                         since: self.now,
-                        gap: before.and_then(|news| news.gap),
+                        gaps: before.map(|news| news.gaps).unwrap_or_default(),
                         ..Shipping::default()
                     });
                 }
