@@ -182,7 +182,8 @@ async fn fill_log(cluster: &Cluster) {
     let records = Records::new(client, "shop");
     let put = v1::Put {
         key: "filler".into(),
-        value: vec![1; 512 << 10].into(),
+        // The limit at level 6.
+        value: vec![1; 256 << 10].into(),
         ..Default::default()
     };
     for _ in 0..LOG_BUDGET_BYTES_MIN / put.value.len() as u64 {
