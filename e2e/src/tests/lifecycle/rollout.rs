@@ -4,7 +4,7 @@ use crate::cluster::store::{READY_TIMEOUT, Store, is_ready, restarts};
 use crate::release::images;
 use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
-use crate::tests::support::availability::most_down;
+use crate::tests::support::availability::{most_down, restart_order};
 use crate::tests::support::fixtures::loaded;
 use crate::tests::support::history::History;
 use crate::tests::support::load::Load;
@@ -200,23 +200,6 @@ impl Rollout {
         );
         Ok(())
     }
-}
-
-/// Returns the pods in the order in which the rollout restarted them.
-fn restart_order(history: &History) -> Vec<String> {
-    let mut order: Vec<String> = Vec::new();
-    for (_, cluster) in history.clusters.all() {
-        let name = cluster.metadata.name.clone().unwrap_or_default();
-        let operation = cluster.status.and_then(|status| status.operation);
-        let member =
-            operation.and_then(|operation| operation.job.fields().members.first().copied());
-        let Some(member) = member else { continue };
-        let pod = crds::names::pod(&name, member);
-        if order.last() != Some(&pod) {
-            order.push(pod);
-        }
-    }
-    order
 }
 
 /// Formats the pods' history for a failure message.

@@ -16,7 +16,8 @@ struct Members {
 }
 
 impl Members {
-    fn note(&mut self, pod: &Pod) {
+    /// Returns whether this write took the member down.
+    fn note(&mut self, pod: &Pod) -> bool {
         let name = pod.metadata.name.clone().unwrap_or_default();
         let is_leaving = pod.metadata.deletion_timestamp.is_some();
         let running = running_container(pod).filter(|_| !is_leaving);
@@ -24,7 +25,7 @@ impl Members {
             self.was_ready.extend(running.clone());
         }
         let is_up = running.is_some_and(|container| self.was_ready.contains(&container));
-        self.up.insert(name, is_up);
+        self.up.insert(name, is_up) == Some(true) && !is_up
     }
 }
 
@@ -54,6 +55,15 @@ pub fn most_down(history: &History, replicas: usize) -> usize {
     most
 }
 
+/// Returns the pods in the order in which they went down. The status cannot tell: the operator may name a member, and
+/// then prefer one that has begun to lag.
+pub fn restart_order(history: &History) -> Vec<String> {
+    let mut members = Members::default();
+    let writes = history.pods.all().into_iter().map(|(_, pod)| pod);
+    let stopped = writes.filter(|pod| members.note(pod));
+    stopped.filter_map(|pod| pod.metadata.name).collect()
+}
+
 enum Write {
     Pod(Box<Pod>),
     /// The pods of the voters that the status names.
@@ -78,7 +88,7 @@ pub fn always_quorate(history: &History) -> Result<()> {
     let (mut members, mut voters, mut was_quorate) = (Members::default(), Vec::new(), false);
     for (at, write) in writes {
         match write {
-            Write::Pod(pod) => members.note(&pod),
+            Write::Pod(pod) => _ = members.note(&pod),
             Write::Voters(now) => voters = now,
         }
         let is_up = |voter: &&String| members.up.get(*voter) == Some(&true);
