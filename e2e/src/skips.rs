@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Mutex;
 
+/// How much of an error the summary repeats, because CI systems truncate long logs.
+const ERROR_LINES: usize = 10;
+
 /// The parts that the running check has skipped. Only one check at a time may record any.
 static PARTS: Mutex<Vec<Skip>> = Mutex::new(Vec::new());
 
@@ -69,6 +72,7 @@ pub enum Verdict {
 #[derive(Debug)]
 pub struct Outcome {
     pub verdict: Verdict,
+    error: Option<String>,
     pub unexcused: Vec<Skip>,
     pub excused: Vec<Skip>,
 }
@@ -84,6 +88,7 @@ impl Outcome {
             }
             Err(_) => Verdict::Failed,
         };
+        let error = result.as_ref().err().filter(|_| verdict == Verdict::Failed);
         let (excused, unexcused) = match policy {
             Policy::Allow => (Vec::new(), skipped),
             Policy::DenyExcept(names) => skipped
@@ -94,6 +99,7 @@ impl Outcome {
         let verdict = if is_denied { Verdict::Failed } else { verdict };
         Self {
             verdict,
+            error: error.map(|error| format!("{error:#}")),
             unexcused,
             excused,
         }
@@ -108,6 +114,14 @@ impl fmt::Display for Outcome {
             Verdict::Skipped => "skipped",
             Verdict::Failed => "FAILED",
         })?;
+        for line in self
+            .error
+            .iter()
+            .flat_map(|error| error.lines())
+            .take(ERROR_LINES)
+        {
+            write!(f, "\n    {line}")?;
+        }
         for (skips, note) in [(&self.unexcused, ""), (&self.excused, " (excused)")] {
             for Skip { name, reason } in skips {
                 write!(f, "\n    not run{note}: {name}: {reason}")?;
@@ -151,6 +165,12 @@ mod tests {
             let verdict = |policy| Outcome::of("python", &result, parts.clone(), policy).verdict;
             assert_eq!(policies.map(verdict), expected, "{result:?} {parts:?}");
         }
+    }
+
+    #[test]
+    fn failure_is_listed_with_its_error() {
+        let outcome = Outcome::of("e2e", &Err(anyhow!("one\ntwo")), vec![], Policy::Allow);
+        assert_eq!(outcome.to_string(), "FAILED\n    one\n    two");
     }
 
     #[test]
