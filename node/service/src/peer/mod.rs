@@ -25,8 +25,8 @@ const FRAME_OVERHEAD_BYTES: usize = 64;
 pub fn encode_request(request: &Request) -> Bytes {
     let buffer = Vec::with_capacity(REQUEST_BYTES);
     let encoded = match request {
-        Request::GetRevision => postcard::to_extend(&Request::List(revision_list()), buffer),
-        request => postcard::to_extend(request, buffer),
+        Request::GetRevision => postcard::to_io(&Request::List(revision_list()), buffer),
+        request => postcard::to_io(request, buffer),
     };
     encoded
         .expect("a request of plain values always encodes")

@@ -107,9 +107,10 @@ pub struct Record<'a> {
 
 impl<'a> Record<'a> {
     pub fn encode(&self, before: Vec<u8>) -> postcard::Result<Vec<u8>> {
-        let with_row = postcard::to_extend(&self.row, before)?;
+        // `to_extend` would copy a payload byte by byte in an unoptimized build.
+        let with_row = postcard::to_io(&self.row, before)?;
         match self.row {
-            Row::Task(_) => postcard::to_extend(&self.payload.map(Bytes::new), with_row),
+            Row::Task(_) => postcard::to_io(&self.payload.map(Bytes::new), with_row),
             _ => Ok(with_row),
         }
     }
