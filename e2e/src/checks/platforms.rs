@@ -58,10 +58,10 @@ pub async fn arm64() -> Result<()> {
     ])
     .await?;
     let mut build = cargo(&["build", "--bin", NODE]);
-    build.env(
-        "RUSTFLAGS",
-        format!("-Ctarget-feature=+crt-static -Clinker={LINKER}"),
-    );
+    // As in the aliases, because `RUSTFLAGS` would override the flags for arm64 in `.cargo/config.toml`.
+    build
+        .arg("--config=build.rustflags=['-Ctarget-feature=+crt-static']")
+        .arg(format!("--config=target.{ARM64_TARGET}.linker='{LINKER}'"));
     let binary = cross_compile(&mut build, ARM64_TARGET).await?.join(NODE);
     let mut test = nextest::ignored("members", "test(arm64)").await?;
     succeeded(test.env("TASKSTORE_ARM64", binary)).await
