@@ -138,14 +138,12 @@ impl Store {
         let mut reported = Reported::default();
         loop {
             let leader = self.0.raft(LEADER).await?;
-            for peer in leader
-                .peers
-                .iter()
-                .filter(|it| it.member_id == self.0.members[learner].id)
-            {
-                let catch_up = peer.catch_up.clone().unwrap_or_default();
+            let id = self.0.members[learner].id;
+            for catch_up in leader.catching_up.iter().filter(|it| it.member_id == id) {
                 reported.rounds = reported.rounds.max(catch_up.round);
                 reported.was_throttled |= catch_up.state() == v1::CatchUpState::Throttling;
+            }
+            for peer in leader.peers.iter().filter(|it| it.member_id == id) {
                 reported.was_unreachable |=
                     reported.rounds > 0 && peer.health() == v1::PeerHealth::Unreachable;
             }

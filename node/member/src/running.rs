@@ -128,7 +128,7 @@ impl Running {
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
             // A fenced member is not ready, and would only transfer leadership again.
-            let mut peers = self.replication.statuses(&self.consensus.metrics());
+            let (mut peers, _) = self.replication.statuses(&self.consensus.metrics());
             peers.retain(|peer| to == Some(MemberId(peer.member_id)) || peer.ready);
             peers.retain(|peer| peer.health() == v1::PeerHealth::CaughtUp);
             let heard = peers
@@ -226,6 +226,10 @@ impl Running {
         let leader = metrics.current_leader.filter(|leader| {
             *leader == metrics.id && self.consensus.is_elected() || Some(*leader) == heard
         });
+        let (peers, catching_up) = match leads {
+            true => self.replication.statuses(&metrics),
+            false => Default::default(),
+        };
         v1::RaftStatus {
             term: metrics.current_term,
             leader_id: leader.map_or(0, |id| id.0),
@@ -236,10 +240,8 @@ impl Running {
             committed_index: index(&metrics.cluster_committed).max(index(&applied)),
             applied_index: index(&applied),
             snapshot_index: index(&metrics.snapshot),
-            peers: match leads {
-                true => self.replication.statuses(&metrics),
-                false => Vec::new(),
-            },
+            peers,
+            catching_up,
             state_hash,
             feature_level: feature_level.0,
         }

@@ -288,6 +288,9 @@ pub struct RaftStatus {
     /// Term of the last log entry. With last_log_index, it shows how up to date this member's log is.
     #[prost(uint64, tag = "12")]
     pub last_log_term: u64,
+    /// The reachable peers that lag, once they have needed a snapshot or have lagged for ten seconds.
+    #[prost(message, repeated, tag = "13")]
+    pub catching_up: ::prost::alloc::vec::Vec<CatchUp>,
 }
 impl ::prost::Name for RaftStatus {
     const NAME: &'static str = "RaftStatus";
@@ -299,7 +302,7 @@ impl ::prost::Name for RaftStatus {
         "/taskstore.v1.RaftStatus".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerStatus {
     #[prost(uint64, tag = "1")]
     pub member_id: u64,
@@ -313,9 +316,6 @@ pub struct PeerStatus {
     /// Highest feature level that the peer's binary supports; 0 if the peer has not responded recently.
     #[prost(uint32, tag = "5")]
     pub feature_level_max: u32,
-    /// Set while a reachable peer lags, once it has needed a snapshot or has lagged for ten seconds.
-    #[prost(message, optional, tag = "6")]
-    pub catch_up: ::core::option::Option<CatchUp>,
 }
 impl ::prost::Name for PeerStatus {
     const NAME: &'static str = "PeerStatus";
@@ -345,6 +345,8 @@ pub struct CatchUp {
     /// Why the peer is blocked, if the leader knows.
     #[prost(string, tag = "6")]
     pub problem: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub member_id: u64,
 }
 impl ::prost::Name for CatchUp {
     const NAME: &'static str = "CatchUp";
@@ -1049,6 +1051,7 @@ impl ::prost::Name for ShipLogRequest {
         "/taskstore.v1.ShipLogRequest".into()
     }
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogShipped {
     /// Last entry in the bucket. Absent until the member has found the end of the shipped log.

@@ -178,8 +178,8 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         is_committed: reported.committed,
         peers,
         briefly_lagging: brief.map(|peer| MemberId(peer.member_id)).collect(),
-        catching_up: (raft.peers.iter())
-            .filter_map(|peer| Some((MemberId(peer.member_id), catch_up(peer.catch_up.as_ref()?)?)))
+        catching_up: (raft.catching_up.iter())
+            .filter_map(|it| Some((MemberId(it.member_id), catch_up(it)?)))
             .collect(),
         // Members of an earlier version report no term.
         position: (!leads_a_quorum && position.last.term > 0).then_some(position),
@@ -311,6 +311,21 @@ mod tests {
         assert_eq!(Report::read(&status).phase, Phase::Recovering);
         status.phase = v1::MemberPhase::Blank.into();
         assert_eq!(Report::read(&status).phase, Phase::Blank);
+    }
+
+    #[test]
+    fn progress_belongs_to_the_member_that_it_names() {
+        let reported = v1::RaftStatus {
+            catching_up: vec![v1::CatchUp {
+                member_id: 3,
+                state: v1::CatchUpState::TooSlow.into(),
+                ..v1::CatchUp::default()
+            }],
+            ..v1::RaftStatus::default()
+        };
+        let catching_up = raft(&reported, 3).catching_up;
+        let states = Vec::from_iter(catching_up.into_iter().map(|(id, it)| (id, it.state)));
+        assert_eq!(states, [(MemberId(3), CatchUpState::TooSlow)]);
     }
 
     #[test]

@@ -159,13 +159,17 @@ fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> Stri
     if *leader == member.id {
         return "0".to_owned();
     }
+    if let Some(it) = raft
+        .catching_up
+        .iter()
+        .find(|it| it.member_id == member.id.0)
+    {
+        return format!("{}s", it.lag_ms.div_ceil(1_000));
+    }
     let peer = raft.peers.iter().find(|peer| peer.member_id == member.id.0);
     match peer {
         None => "?".to_owned(),
         Some(peer) if peer.health() == v1::PeerHealth::Unreachable => "unreachable".to_owned(),
-        Some(v1::PeerStatus {
-            catch_up: Some(it), ..
-        }) => format!("{}s", it.lag_ms.div_ceil(1_000)),
         Some(peer) if peer.lag_entries > 0 => format!("≤{}", peer.lag_entries),
         Some(peer) if peer.health() == v1::PeerHealth::Lagging => "behind".to_owned(),
         Some(_) => "0".to_owned(),

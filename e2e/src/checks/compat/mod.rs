@@ -1,9 +1,11 @@
 //! Checks that programs of the supported earlier releases keep working.
 //!
-//! `tools` and `rust` compare the protocol and the clients, `kubernetes` the CRDs and charts, and `member` what a running member
-//! publishes. None of them sees behaviour, so `manual` also runs each release's examples, and `clients` its tests.
+//! `tools`, `derives` and `rust` compare the protocol and the clients, `kubernetes` the CRDs and charts, and `member`
+//! what a running member publishes. None of them sees behaviour, so `manual` also runs each release's examples, and
+//! `clients` its tests.
 
 mod clients;
+mod derives;
 mod kubernetes;
 mod manual;
 pub mod member;
@@ -30,6 +32,7 @@ pub async fn check() -> Result<()> {
         let old = release.source().await?;
         for (surface, result) in [
             ("protobuf", tools::protobuf(&old).await),
+            ("Rust messages", derives::compare(&old)),
             ("Python", tools::python(&old).await),
             ("Go", tools::go_module(&old).await),
             ("CRDs", kubernetes::crds(&old)),

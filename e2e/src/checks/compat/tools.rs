@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 const PYTHON_SCRIPT: &str = "compat/python_api.py";
 
 /// Returns the first of these directories that a release has, because some have moved.
-fn first_of(root: &Path, dirs: [&str; 2]) -> Result<PathBuf> {
+pub(super) fn first_of(root: &Path, dirs: [&str; 2]) -> Result<PathBuf> {
     let found = dirs
         .map(|dir| root.join(dir))
         .into_iter()

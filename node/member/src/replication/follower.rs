@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::commits::Commits;
 use super::throttle::{Phase, Throttle};
 use raft::transport::lagging::Transfers;
+use storage::types::MemberId;
 
 /// A follower is caught up if it has flushed and applied what was committed this long ago.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -139,7 +140,13 @@ impl Follower {
     }
 
     /// `None` unless the follower is stalled, has needed a snapshot, or has lagged for long.
-    pub fn catch_up(&self, seen: &Observed, commits: &Commits, now: Instant) -> Option<CatchUp> {
+    pub fn catch_up(
+        &self,
+        id: MemberId,
+        seen: &Observed,
+        commits: &Commits,
+        now: Instant,
+    ) -> Option<CatchUp> {
         let (behind, problem) = (self.trouble(seen, now)?, problem(seen, now));
         let state = if problem.is_some() || now >= behind.advanced_at + BLOCKED_AFTER {
             CatchUpState::Blocked
@@ -152,6 +159,7 @@ impl Follower {
         };
         let attempt = seen.transfers.attempt.unwrap_or_default();
         Some(CatchUp {
+            member_id: id.0,
             state: state.into(),
             round: behind.round,
             bytes_done: attempt.bytes_done,

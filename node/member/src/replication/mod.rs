@@ -68,9 +68,11 @@ impl Replication {
         replication
     }
 
-    pub fn statuses(&self, metrics: &RaftMetrics) -> Vec<v1::PeerStatus> {
+    /// Returns each peer's status, and the progress of those that are catching up.
+    pub fn statuses(&self, metrics: &RaftMetrics) -> (Vec<v1::PeerStatus>, Vec<v1::CatchUp>) {
         let (term, heard, now) = (self.term(), self.peers.heard(SILENT_FOR), Instant::now());
         let last = metrics.last_log_index.unwrap_or(0);
+        let mut catching_up = Vec::new();
         let status = |(id, seen): (MemberId, Observed)| {
             let report = heard.get(&id).map(|heard| &heard.report);
             let is_caught_up = seen.is_caught_up(&term.commits, now);
@@ -80,20 +82,21 @@ impl Replication {
                 (Some(_), true) => v1::PeerHealth::CaughtUp,
             };
             let catch_up = term.catch_up(id, &seen, now).filter(|_| !is_caught_up);
+            // The operator tells brief lag by its 0.
+            let lag_entries = match catch_up {
+                Some(_) => last.saturating_sub(seen.matched).next_power_of_two(),
+                None => 0,
+            };
+            catching_up.extend(report.and(catch_up));
             v1::PeerStatus {
                 member_id: id.0,
                 health: health.into(),
-                // The operator tells brief lag by its 0.
-                lag_entries: match catch_up {
-                    Some(_) => last.saturating_sub(seen.matched).next_power_of_two(),
-                    None => 0,
-                },
+                lag_entries,
                 ready: report.is_some_and(|it| it.ready),
                 feature_level_max: report.map_or(0, |it| it.feature_level_max.0),
-                catch_up: report.and(catch_up),
             }
         };
-        self.observe(metrics).map(status).collect()
+        (self.observe(metrics).map(status).collect(), catching_up)
     }
 
     pub fn progress(&self, metrics: &RaftMetrics) -> Vec<PeerProgress> {
@@ -167,7 +170,8 @@ impl Replication {
 
 impl Term {
     fn catch_up(&self, id: MemberId, seen: &Observed, now: Instant) -> Option<v1::CatchUp> {
-        self.followers.get(&id)?.catch_up(seen, &self.commits, now)
+        let follower = self.followers.get(&id)?;
+        follower.catch_up(id, seen, &self.commits, now)
     }
 
     fn log_change(&mut self, id: MemberId, catch_up: Option<v1::CatchUp>) {

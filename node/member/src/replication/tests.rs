@@ -5,6 +5,7 @@ use tokio::time::Instant;
 
 use super::{Commits, Follower, Observed, Phase, SAMPLE_INTERVAL};
 use raft::transport::lagging::{Attempt, Failure};
+use storage::types::MemberId;
 
 struct Leader {
     commits: Commits,
@@ -42,7 +43,9 @@ impl Leader {
             self.follower
                 .sample(&self.seen, &self.commits, step, self.now);
         }
-        let catch_up = self.follower.catch_up(&self.seen, &self.commits, self.now);
+        let catch_up = self
+            .follower
+            .catch_up(MemberId(2), &self.seen, &self.commits, self.now);
         catch_up.map(|it| it.state())
     }
 

@@ -46,6 +46,8 @@ pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
         let non_empty = "#[serde(deserialize_with = \"crate::non_empty::deserialize\")]";
         config.field_attribute(format!(".taskstore.v1.AccessRule.{list}"), non_empty);
     }
+    // Earlier releases have these traits, which prost omits once a message has a list of messages.
+    config.message_attribute(".taskstore.v1.LogShipped", "#[derive(Eq, Hash)]");
     let builder = tonic_prost_build::configure()
         .bytes(".")
         .build_client(false)

@@ -370,7 +370,7 @@ fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
         raft.applied_index = 0;
         raft.state_hash.clear();
         raft.snapshot_index = 0;
-        for catch_up in raft.peers.iter_mut().flat_map(|peer| &mut peer.catch_up) {
+        for catch_up in &mut raft.catching_up {
             (catch_up.bytes_done, catch_up.lag_ms) = (0, 0);
         }
     }
