@@ -1,7 +1,8 @@
 # Bugs that the simulator must find. `cargo verify planted` makes these edits in a copy of the workspace. `BUG` becomes
 # a condition that holds while the bug is selected, so one build serves all of them. `violates` names the invariant
-# whose check must find it.
+# whose check must find it. `seed` found it last time, and is tried first. If the check reports another, record that.
 - name: ack-before-sync
+  seed: 2
   edits:
     - file: node/storage/src/log/writer.rs
       find: let written = segments.write(Step::FrameWrite, generation, sector, bytes);
@@ -17,16 +18,19 @@
       find: sync_directory(Step::PublishSync, &self.dir)?;
       replace: if !BUG { sync_directory(Step::PublishSync, &self.dir)?; }
 - name: read-without-quorum
+  seed: 115
   edits:
     - file: node/service/src/leader/mod.rs
       find: let confirmed = Box::pin(self.consensus.confirm_leadership());
       replace: if BUG { return Ok(()); } let confirmed = Box::pin(self.consensus.confirm_leadership());
 - name: clearance-not-checked-again
+  seed: 194
   edits:
     - file: node/service/src/leader/mod.rs
       find: match self.gate.has_lost_clearance() {
       replace: match !BUG && self.gate.has_lost_clearance() {
 - name: cancelled-claim-releases-tasks
+  seed: 82
   edits:
     - file: node/service/src/claims/grant.rs
       find: if !tasks.is_empty() && !self.call.is_repeat {
@@ -35,11 +39,13 @@
             release(&self.call.calls.proposer, &tasks);
         } else if !tasks.is_empty() && !self.call.is_repeat {
 - name: drain-after-failover
+  seed: 114
   edits:
     - file: node/member/src/takeover/successor.rs
       find: is_awaited.unwrap_or(false) &&
       replace: (BUG || is_awaited.unwrap_or(false)) &&
 - name: slow-bucket-hides-successor
+  seed: 34
   edits:
     - file: node/member/src/takeover/successor.rs
       find: match find(archive, last).await? {
@@ -47,6 +53,7 @@
         let limit = Duration::from_secs(if BUG { 5 } else { 3_600 });
         match timeout(limit, find(archive, last)).await.map_err(std::io::Error::other)?? {
 - name: clearance-survives-suspend
+  seed: 146
   edits:
     - file: node/service/src/gate/clearance.rs
       find: pub fn now() -> Moment {
@@ -58,6 +65,7 @@
                 return Moment { since_boot: origin.elapsed(), since_epoch: Duration::ZERO };
             }
 - name: late-claim-revokes-lease
+  seed: 82
   edits:
     - file: node/service/src/claims.rs
       find: waiter.call.is_repeat = held;
@@ -68,6 +76,7 @@
       find: if raft.as_leader().is_ok() {
       replace: if !BUG && raft.as_leader().is_ok() {
 - name: full-log-holds-writes-without-quorum
+  seed: 123
   edits:
     - file: node/service/src/proposer.rs
       find: if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
@@ -81,6 +90,7 @@
       replace: if !BUG { file.sync(Step::PayloadsSync)?; }
 
 - name: replay-stops-early
+  seed: 1
   edits:
     - file: node/backup/src/log/replay.rs
       find: reached.segments += 1;
@@ -89,18 +99,21 @@
         reached.segments += 1;
 
 - name: voter-removed-without-quorum
+  seed: 122
   edits:
     - file: operator/src/world/quorum.rs
       find: (alive < needed).then_some((alive, needed))
       replace: (alive < needed && !BUG).then_some((alive, needed))
 
 - name: stop-ships-nothing
+  seed: 29
   edits:
     - file: node/member/src/shipping/mod.rs
       find: let at_stop = lock(&self.at_stop).take().or_else(of_job);
       replace: let at_stop = lock(&self.at_stop).take().or_else(of_job).filter(|_| !BUG);
 
 - name: old-volumes-adopted
+  seed: 31
   edits:
     - file: operator/src/plan/init/start/decision.rs
       find: match newer.is_empty() {
@@ -108,6 +121,7 @@
 
 - name: resent-add-applied-again
   violates: Counters
+  seed: 3
   edits:
     - file: node/state/src/commands/transaction/execute.rs
       find: if !is_stored {
@@ -115,6 +129,7 @@
 
 - name: blocked-transaction-partly-applied
   violates: Atomicity
+  seed: 3
   edits:
     - file: node/state/src/commands/transaction/execute.rs
       find: Err(EffectError::Blocked(key)) => _ = blocked.insert(key),
@@ -124,6 +139,7 @@
 
 - name: stale-lock-token-accepted
   violates: Locks
+  seed: 15
   edits:
     - file: node/state/src/commands/transaction/context.rs
       find: lease.token == token.0
@@ -131,6 +147,7 @@
 
 - name: watch-skips-deletes
   violates: Watches
+  seed: 1
   edits:
     - file: node/state/src/query/records.rs
       find: (row.removed || row.is_live(&self.tables.meta))
@@ -138,6 +155,7 @@
 
 - name: set-postpones-tick
   violates: Schedules
+  seed: 117
   edits:
     - file: node/state/src/commands/schedules.rs
       find: "&& has_same_ticks(before, &row)"
@@ -145,6 +163,7 @@
 
 - name: schedules-stop-after-failover
   violates: Liveness
+  seed: 182
   edits:
     - file: node/service/src/leader/schedules.rs
       find: let wait_ms = due_ms.map(
@@ -152,6 +171,7 @@
 
 - name: running-task-frees-unique-key
   violates: UniqueTasks
+  seed: 13
   edits:
     - file: node/state/src/data/unique_keys.rs
       find: unique.running || !is_running
@@ -159,6 +179,7 @@
 
 - name: parts-deleted-before-manifest
   violates: WholeBackups
+  seed: 54
   edits:
     - file: node/backup/src/delete.rs
       find: archive.bucket.delete(&archive.manifest(name)).await?;
@@ -166,6 +187,7 @@
 
 - name: log-pruned-to-newest-backup
   violates: Retention
+  seed: 133
   edits:
     - file: node/backup/src/delete.rs
       find: oldest = oldest.min(manifest.log_id.index),
@@ -173,6 +195,7 @@
 
 - name: restore-window-ahead-of-log
   violates: RestoreWindow
+  seed: 133
   edits:
     - file: operator/src/status/backups.rs
       find: last.index <= shipped_index
@@ -180,6 +203,7 @@
 
 - name: rollout-does-not-wait
   violates: Quorum
+  seed: 54
   edits:
     - file: operator/src/plan/rollout/mod.rs
       find: (!by.is_empty()).then_some(by)
@@ -190,41 +214,48 @@
 
 - name: budget-allows-two-evictions
   violates: DisruptionBudget
+  seed: 1
   edits:
     - file: operator/src/plan/budget.rs
       find: voters.len().saturating_sub(1)
       replace: voters.len().saturating_sub(1 + usize::from(BUG))
 - name: snapshots-carry-every-payload
   violates: CatchUp
+  seed: 24
   edits:
     - file: node/storage/src/snapshot/delta.rs
       find: self.header.meta.feature_level.has(Feature::Checkpoints)
       replace: self.header.meta.feature_level.has(Feature::Checkpoints) && !BUG
 - name: lag-counted-in-entries
   violates: Lag
+  seed: 8
   edits:
     - file: node/member/src/replication/follower.rs
       find: "!self.is_stalled"
       replace: BUG && self.matched + 1_000 >= commits.last() || !self.is_stalled
 - name: resize-counts-before-it-is-done
   violates: Autoscaling
+  seed: 43
   edits:
     - file: operator/src/plan/maintenance/resize.rs
       find: pod.resize == Resize::Done
       replace: BUG || pod.resize == Resize::Done
 - name: stalled-leader-stays
   violates: Failover
+  seed: 12
   edits:
     - file: node/app/src/background/stalled_leader.rs
       find: if !successors.is_empty() &&
       replace: if !BUG && !successors.is_empty() &&
 - name: ready-before-first-backup
+  seed: 27
   edits:
     - file: operator/src/plan/restore/recovery.rs
       find: "awaits_backup: true,"
       replace: "awaits_backup: !BUG,"
 - name: cleanup-hides-a-failure
   violates: Workflows
+  seed: 3
   edits:
     - file: node/state/src/data/steps.rs
       find: if passes_on == row.passes_on {

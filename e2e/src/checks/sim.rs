@@ -6,7 +6,7 @@ use crate::process::{output, succeeded};
 use crate::progress::{say, step};
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -14,14 +14,27 @@ const BUGS: &str = "e2e/sim/planted.yaml";
 /// Selects a bug in the copy of the workspace.
 const SELECTED_BUG: &str = "TASKSTORE_BUG";
 const SAMPLE_SEEDS: &str = "2";
-const SEEDS_PER_BUG: &str = "200";
+/// One of the seeds from 1 to this must find each bug.
+const SEEDS_PER_BUG: u64 = 200;
 
 #[derive(Deserialize)]
 struct Bug {
     name: String,
     /// The invariant whose check must find it.
     violates: Option<String>,
+    /// Runs before the search, which can take half an hour of CPU time for one bug.
+    seed: Option<u64>,
     edits: Vec<Edit>,
+}
+
+impl Bug {
+    /// Returns the first seed in the simulator's report that violates the expected invariant.
+    fn found_in(&self, report: &str) -> Option<String> {
+        let heading = format!("Violated {}", self.violates.as_deref().unwrap_or_default());
+        let mut lines = report.lines().skip_while(|it| !it.starts_with(&heading));
+        let (_, seed) = lines.find_map(|line| line.split_once("cargo sim --seed "))?;
+        Some(seed.to_owned())
+    }
 }
 
 #[derive(Deserialize)]
@@ -61,26 +74,29 @@ pub async fn find_planted_bugs() -> Result<()> {
         output(&mut sim(&["--help"])),
     )
     .await?;
-    let mut missed = Vec::new();
-    for Bug { name, violates, .. } in &bugs {
-        let mut search = sim(&["--seed=1", "--seeds", SEEDS_PER_BUG, "--fail-fast"]);
-        let report = search.env(SELECTED_BUG, name).output().await?.stdout;
-        let report = String::from_utf8_lossy(&report);
-        say(&format!(
-            "{name}: {}",
-            report.lines().last().unwrap_or_default()
-        ));
-        let heading = format!("Violated {}", violates.as_deref().unwrap_or_default());
-        let failed = report
-            .lines()
-            .skip_while(|line| !line.starts_with(&heading))
-            .find_map(|line| line.split_once("cargo sim --seed "));
-        match failed {
-            Some((_, seed)) => {
-                let control = output(&mut sim(&["--seed", seed])).await;
-                control.with_context(|| format!("seed {seed} also fails without {name}"))?;
+    let find = async |bug: &Bug| -> Result<Option<String>> {
+        let known = bug.seed.map(|seed| (seed, 1));
+        for (first, seeds) in known.into_iter().chain([(1, SEEDS_PER_BUG)]) {
+            let (first, seeds) = (first.to_string(), seeds.to_string());
+            let mut search = sim(&["--seed", &first, "--seeds", &seeds, "--fail-fast"]);
+            let report = search.env(SELECTED_BUG, &bug.name).output().await?.stdout;
+            if let Some(seed) = bug.found_in(&String::from_utf8_lossy(&report)) {
+                return Ok(Some(seed));
             }
-            None => missed.push(name),
+        }
+        Ok(None)
+    };
+    let (mut missed, mut controls) = (Vec::new(), BTreeSet::new());
+    for bug @ Bug { name, .. } in &bugs {
+        let Some(seed) = find(bug).await? else {
+            say(&format!("{name}: not found"));
+            missed.push(name);
+            continue;
+        };
+        say(&format!("{name}: found by seed {seed}"));
+        if controls.insert(seed.clone()) {
+            let control = output(&mut sim(&["--seed", &seed])).await;
+            control.with_context(|| format!("seed {seed} also fails without {name}"))?;
         }
     }
     ensure!(missed.is_empty(), "the simulator missed {missed:?}");
@@ -157,5 +173,13 @@ mod tests {
     #[test]
     fn every_bug_still_fits_the_code() {
         assert!(!plant(&read_bugs().unwrap()).unwrap().is_empty());
+    }
+
+    #[test]
+    fn known_seeds_are_part_of_the_search() {
+        for Bug { name, seed, .. } in read_bugs().unwrap() {
+            let is_searched = |seed| (1..=SEEDS_PER_BUG).contains(&seed);
+            assert!(seed.is_none_or(is_searched), "{name}");
+        }
     }
 }
