@@ -37,9 +37,10 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
                 || !leader.raft.membership.contains(pod.member)
                 // A member that the leader does not reach, or that lags, may report the reason itself.
                 || !leader.is_alive(pod.member)
-|| leader.raft.catching_up.contains_key(&pod.member)
+                || leader.raft.catching_up.contains_key(&pod.member)
                 // Only a member itself reports whether it is fenced, and a member that is not Ready may be.
                 || cluster.spec.fenced.contains(&pod.member)
+                || observed.was_fenced(pod.member)
                 || !pod.ready
                 // The member is asked for a snapshot, over the connection of its stream.
                 || (is_updating(pod.member) && lowered_limit(cluster, pod).is_some())

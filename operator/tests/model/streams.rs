@@ -25,3 +25,14 @@ fn only_the_leader_and_members_it_cannot_report_on_are_watched() {
     authority.expect("it is known").step = Some(crds::status::RotationStep::OldSigns);
     assert_eq!(wanted(&observed, &cluster), [m(1), m(2), m(3)]);
 }
+
+#[test]
+fn a_member_is_watched_until_it_reports_that_its_fence_is_lifted() {
+    let (cluster, mut observed) = World::settled_with(3).look().expect("there is a cluster");
+    // The fence was so brief that the pod stayed Ready.
+    let known = observed.members.get_mut(&m(3)).expect("it is known");
+    let mut report = known.report.as_deref().expect("it has reported").clone();
+    report.is_fenced = true;
+    known.report = Some(report.into());
+    assert!(streams::wanted(&observed, &cluster).contains_key(&m(3)));
+}
