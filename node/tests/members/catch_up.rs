@@ -80,10 +80,11 @@ async fn creates_are_throttled_for_a_learner_whose_link_is_slower_than_the_write
                 .unwrap()
                 .contains("state=\"throttling\"} 1")
         };
+        let id = cluster.members[learner].id;
+        let names_learner =
+            |raft: &v1::RaftStatus| raft.catching_up.iter().map(|it| it.member_id).eq([id]);
+        cluster.until_raft(0, names_learner).await;
         cluster.until_true("throttling", is_throttling).await;
-        let catching_up = cluster.raft(0).await.catching_up;
-        let ids = Vec::from_iter(catching_up.iter().map(|it| it.member_id));
-        assert_eq!(ids, [cluster.members[learner].id]);
         cluster
             .until_raft(0, |raft| raft.peers[0].health() == v1::PeerHealth::CaughtUp)
             .await;
