@@ -369,6 +369,9 @@ async fn torn_tail(rig: &Rig, report: &mut Report) {
     let mut first = CrashTest::formatted(rig, "");
     let mut member = first.start().await;
     member.agree(rig.history.slice(0..9)).await;
+    // After a pause, the log records this commit in a frame of one sector, which cannot tear. A stop writes it now.
+    member.stop();
+    let mut member = first.start().await;
     let before = first.expected.lock().unwrap().clone();
     first.watch();
     member.append(rig.history.slice(9..20)).await;
@@ -384,8 +387,9 @@ async fn torn_tail(rig: &Rig, report: &mut Report) {
     let at = (0..new.len()).find(|at| new[*at] != old[*at]).unwrap() / 512 * 512;
     torn[at..at + 512].copy_from_slice(&new[at..at + 512]);
     fs::write(test.root().join(path), torn).unwrap();
-    test.watch();
+    let recorder = test.watch();
     test.start().await.stop();
+    assert!(recorder.times(Step::TornCut) > 0);
     test.finish(report).await;
 }
 
