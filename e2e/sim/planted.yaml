@@ -13,6 +13,7 @@
       find: let synced = segments.sync(Step::FrameSync, generation);
       replace: let synced = if BUG { Ok(()) } else { segments.sync(Step::FrameSync, generation) };
 - name: snapshot-rename-not-synced
+  seed: 151
   edits:
     - file: node/storage/src/snapshot.rs
       find: sync_directory(Step::PublishSync, &self.dir)?;
@@ -84,6 +85,8 @@
         if BUG && !leads { break; }
         if !leads || (!BUG && consensus.has_lost_quorum(QUORUM_TIMEOUT)) {
 - name: payload-file-not-synced
+  violates: NoCrash
+  seed: 99
   edits:
     - file: node/storage/src/snapshot/payload_files.rs
       find: file.sync(Step::PayloadsSync)?;

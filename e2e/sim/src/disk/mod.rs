@@ -18,6 +18,8 @@ use storage::step::simulated::Disk;
 use storage::step::{FileOp, Step};
 
 use self::image::Image;
+use crate::checks::Invariant;
+use crate::run::fail;
 use crate::timeline::{Milestone, reach, say};
 
 const FREE_BYTES: u64 = 10 << 30;
@@ -67,6 +69,8 @@ pub struct State {
     pub has_failed: bool,
     /// A bit was flipped, or a step failed with EIO.
     pub may_be_damaged: bool,
+    /// Bits were flipped in payload files, which a member repairs while it keeps running.
+    has_damaged_payloads: bool,
 }
 
 /// The calls that do not return.
@@ -147,8 +151,10 @@ impl Volume {
             let mut content = fs::read(path).expect("the file is readable");
             (0..8).for_each(|_| content[fastrand::usize(..*bytes as usize)] ^= 1);
             fs::write(path, content).expect("the file is writable");
+            let mut state = self.state();
+            state.has_damaged_payloads = true;
             // A received snapshot is its own payload file, so its rows may be hit too.
-            self.state().may_be_damaged |= fs::metadata(path).is_ok_and(|it| it.nlink() > 1);
+            state.may_be_damaged |= fs::metadata(path).is_ok_and(|it| it.nlink() > 1);
         }
         !files.is_empty()
     }
@@ -182,6 +188,7 @@ impl Volume {
             }
             Step::PayloadsLink => reach(Milestone::PayloadFileLinked),
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
+            Step::PayloadsExtend | Step::PayloadsRepair => self.expect_damage(operation.path()),
             // The threads that run these hold no lock, so others can run meanwhile.
             Step::FrameSync | Step::LogMarkSync | Step::PayloadsSync | Step::TransferSync => {
                 self.wait_for_sync(operation.path())
@@ -205,6 +212,16 @@ impl Volume {
         run()?;
         let _ = self.state().image.after(operation);
         Ok(())
+    }
+
+    /// A repair would otherwise hide from clients that a member has lost payloads by itself.
+    fn expect_damage(&self, path: &Path) {
+        let state = self.state();
+        if !state.may_be_damaged && !state.has_damaged_payloads {
+            let (pod, file) = (Process::current().name(), path.file_name());
+            let detail = format!("{pod} repairs {:?}", file.unwrap_or_default());
+            fail(Invariant::NoCrash.broken(detail));
+        }
     }
 
     fn wait_for_sync(&self, path: &Path) {
