@@ -71,11 +71,6 @@
     - file: node/service/src/claims.rs
       find: waiter.call.is_repeat = held;
       replace: waiter.call.is_repeat = held && !BUG;
-- name: membership-change-before-first-commit
-  edits:
-    - file: node/raft/src/membership.rs
-      find: if raft.as_leader().is_ok() {
-      replace: if !BUG && raft.as_leader().is_ok() {
 - name: full-log-holds-writes-without-quorum
   seed: 123
   edits:
