@@ -13,9 +13,9 @@ use super::history::{
 use super::outcome::Expected;
 use super::{Model, Takeover, Task};
 use crate::State;
-use crate::commands::{Command, Entry};
+use crate::commands::{Action, Command, Entry, Target};
 use crate::model::{Level, Limits, LogPosition, TaskState};
-use crate::testing::{World, create_of, creation, name, reload};
+use crate::testing::{World, action_of, create_of, creation, id, name, reload};
 
 pub(super) type Checked = Result<(), TestCaseError>;
 
@@ -79,6 +79,43 @@ fn a_parent_that_a_replacement_would_stop_makes_no_room_in_a_full_queue() {
         .unwrap();
     pair.apply(create(vec![task("c2", "")])).unwrap();
     assert_eq!(pair.model.tasks.len(), 2);
+}
+
+#[test]
+fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
+    let step = |id: &str, parent: &str| {
+        let fields = v1::NewTask {
+            parent: parent.into(),
+            needs_success: id != "charge",
+            waits_with: if id == "bill" { "ship" } else { "" }.into(),
+            // It expires at once.
+            start_by_ms: (id == "charge").into(),
+            ..Default::default()
+        };
+        creation(id, fields)
+    };
+    let steps = vec![
+        step("order", ""),
+        step("ship", "order"),
+        step("bill", "order"),
+        step("charge", "ship"),
+    ];
+    let act = |target, action| vec![Command::Act(action_of(target, action))];
+    let mut pair = Pair::new(40);
+    pair.apply_steps(&[Step::RaiseLevel(Level::LATEST.0)])
+        .unwrap();
+    pair.apply(vec![Command::CreateTasks(create_of(QUEUES[0], steps))])
+        .unwrap();
+    pair.apply(act(Target::Ids(vec![id("order")]), Action::Delete))
+        .unwrap();
+    for (branch, charge) in [
+        ("bill", TaskState::Discarded),
+        ("ship", TaskState::Cancelled),
+    ] {
+        pair.apply(act(Target::Workflow(id(branch)), Action::Cancel))
+            .unwrap();
+        assert_eq!(pair.world.get("charge").unwrap().state, charge);
+    }
 }
 
 #[test]

@@ -144,8 +144,12 @@ impl Model {
             steps.reverse();
         }
         for id in steps {
+            if action == Action::Cancel {
+                // Once the last step is deleted, the step before this one may belong to another workflow.
+                self.cancel_dead_letters(&id, false);
+            }
             if action != Action::Run || self.find(&id).is_some_and(|at| self.tasks[at].is_dead()) {
-                let _ = self.act_by_id(&id, action);
+                let _ = self.act(&id, action);
             }
         }
         Ok(())
