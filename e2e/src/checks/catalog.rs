@@ -219,7 +219,8 @@ async fn azure() -> Result<()> {
 }
 
 async fn upgrade() -> Result<()> {
-    let mut test = nextest::ignored("members", "test(/^upgrade::/)").await?;
+    let filter = "test(/^upgrade::/) | test(/::before_upgrade::/)";
+    let mut test = nextest::ignored("members", filter).await?;
     for baseline in baseline::ALL {
         test.env(baseline.variable, baseline.binary().await?);
     }

@@ -366,10 +366,16 @@ mod before_upgrade {
             "--since 1h",
             "--before 1h",
         ] {
-            for command in ["list mail", "delete --queue mail --state retrying"] {
+            for command in [
+                "list mail",
+                "delete --queue mail --state retrying --include-unfinished",
+            ] {
                 task(&format!("{command} {flag}")).assert_failed("the store is too old for --");
             }
         }
+        // This spares unfinished tasks, so it needs no new field.
+        let finished_only = task("delete --queue mail --state retrying --since 1h");
+        assert_eq!(finished_only.ok(), "0 changed\n");
         for line in [
             "list mail --kind a",
             "list mail --newest-first",
