@@ -359,19 +359,16 @@ mod before_upgrade {
         run_tasks(&store, "old", 21_000, Completed).await;
         run_one_of_each(&store).await;
         let task = |line: &str| store.line(&format!("-n shop task {line}"));
-        for flag in [
-            "--group a",
-            "--error a",
-            "--fingerprint a",
-            "--since 1h",
-            "--before 1h",
-        ] {
-            for command in [
-                "list mail",
-                "delete --queue mail --state retrying --include-unfinished",
-            ] {
+        for flag in ["--group a", "--error a", "--fingerprint a", "--before 1h"] {
+            for command in ["list mail", "delete --queue mail --state retrying"] {
                 task(&format!("{command} {flag}")).assert_failed("the store is too old for --");
             }
+        }
+        for line in [
+            "list mail --since 1h",
+            "delete --queue mail --state retrying --since 1h --include-unfinished",
+        ] {
+            task(line).assert_failed("the store is too old for --since");
         }
         // This spares unfinished tasks, so it needs no new field.
         let finished_only = task("delete --queue mail --state retrying --since 1h");
