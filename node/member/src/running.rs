@@ -243,6 +243,7 @@ impl Running {
             peers,
             catching_up,
             state_hash,
+            recent_hashes: Vec::new(),
             feature_level: feature_level.0,
         }
     }

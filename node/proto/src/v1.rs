@@ -74,6 +74,9 @@ pub struct MemberStatus {
     /// Set from when a log sync, a spill or a read has taken two seconds, until 30 seconds after it returns.
     #[prost(bool, tag = "22")]
     pub disk_stalled: bool,
+    /// The binary has the flag --stop-before. Earlier versions exit if they are given it.
+    #[prost(bool, tag = "23")]
+    pub supports_stop_before: bool,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -280,6 +283,7 @@ pub struct RaftStatus {
     /// The leader's view of every other member. Empty on followers.
     #[prost(message, repeated, tag = "9")]
     pub peers: ::prost::alloc::vec::Vec<PeerStatus>,
+    /// Hash of the state at applied_index.
     #[prost(string, tag = "10")]
     pub state_hash: ::prost::alloc::string::String,
     /// The store's current feature level.
@@ -291,6 +295,10 @@ pub struct RaftStatus {
     /// The reachable peers that lag, once they have needed a snapshot or have lagged for ten seconds.
     #[prost(message, repeated, tag = "13")]
     pub catching_up: ::prost::alloc::vec::Vec<CatchUp>,
+    /// The state's hash after each entry that took lease time into a new minute, so all members hash at the same indexes.
+    /// The last 16 that this process has applied, oldest first. Earlier versions report none.
+    #[prost(message, repeated, tag = "14")]
+    pub recent_hashes: ::prost::alloc::vec::Vec<StateHash>,
 }
 impl ::prost::Name for RaftStatus {
     const NAME: &'static str = "RaftStatus";
@@ -300,6 +308,25 @@ impl ::prost::Name for RaftStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.RaftStatus".into()
+    }
+}
+/// Members of one incarnation have diverged if their hashes differ at the same index.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateHash {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// In the format of RaftStatus.state_hash.
+    #[prost(string, tag = "2")]
+    pub hash: ::prost::alloc::string::String,
+}
+impl ::prost::Name for StateHash {
+    const NAME: &'static str = "StateHash";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.StateHash".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.StateHash".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

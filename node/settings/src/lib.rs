@@ -9,6 +9,7 @@
 //! Everything derives from the `.proto` files, so a new field needs no code here.
 
 pub mod duration;
+pub mod entry_name;
 pub mod file;
 pub mod names;
 pub mod protocol;
