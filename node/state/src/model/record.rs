@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{DelayTime, LeaseTime, Meta, NamespaceId, WriteRejection};
+
+/// Sharing a value allocates about as much as copying one of this size.
+const COPIED_BYTES_MAX: usize = 64;
 
 /// Persisted as `StoredRecord`. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,6 +74,14 @@ impl RecordRow {
 
     pub fn value(&self) -> &[u8] {
         &self.text[self.key_bytes.into()..]
+    }
+
+    /// Shares a large value with the row, because one entry may return it a thousand times.
+    pub fn shared_value(&self) -> Bytes {
+        match self.value() {
+            value if value.len() <= COPIED_BYTES_MAX => Bytes::copy_from_slice(value),
+            _ => Bytes::from_owner(self.text.clone()).slice(usize::from(self.key_bytes)..),
+        }
     }
 
     /// The size of the key and value.

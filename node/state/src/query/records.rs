@@ -190,7 +190,7 @@ impl State {
         let lease = row.lease(meta);
         Record {
             key: Key::unchecked(row.key()),
-            value: Bytes::copy_from_slice(row.value()),
+            value: row.shared_value(),
             revision: row.revision,
             expires_ms: match row.end_ms {
                 DelayTime::NONE => 0,
