@@ -1,5 +1,6 @@
 //! Administrative actions: retry, cancel or delete tasks, by id, filter or workflow, regardless of who holds their leases.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -69,6 +70,16 @@ impl Action {
     }
 }
 
+/// What one command has learned from scans of children, so that it scans them only once. An action on one task cannot
+/// change these for another.
+#[derive(Default)]
+pub(super) struct Scans {
+    /// The parents whose dead letters have been cancelled.
+    cancelled: BTreeSet<Seq>,
+    /// The results that a retry of each task would retain.
+    pub result_bytes: BTreeMap<Seq, u64>,
+}
+
 enum ActionPlan {
     /// The task is already in the requested state, so this may be a retry.
     Unchanged(Settled),
@@ -82,12 +93,17 @@ enum ActionPlan {
 }
 
 impl ActionPlan {
-    fn check_space(&self, state: &State, namespace: &Name) -> Result<(), Rejection> {
+    fn check_space(
+        &self,
+        state: &State,
+        namespace: &Name,
+        scans: &mut Scans,
+    ) -> Result<(), Rejection> {
         let ActionPlan::Run { seq, reset: true } = *self else {
             return Ok(());
         };
         let row = state.tables.tasks.get(seq);
-        let demand = row.map(|row| state.demand_of_redrive(row));
+        let demand = row.map(|row| state.demand_of_redrive(row, scans));
         state.check_space(namespace, demand.unwrap_or_default(), Tier::Worker)
     }
 
@@ -151,12 +167,13 @@ impl State {
         let (namespace, action) = (&act.namespace, act.action);
         match act.target {
             Target::Ids(ids) => {
+                let scans = &mut Scans::default();
                 let acted = ids.into_iter().map(|id| {
                     self.check_task(by, Permission::Manage, namespace, &id)?;
                     if action == Action::Cancel {
-                        self.cancel_dead_letters(by, namespace, &id);
+                        self.cancel_dead_letters(by, namespace, &id, scans);
                     }
-                    self.act_on(namespace, id, action)
+                    self.act_on(namespace, id, action, scans)
                 });
                 Outcome::Acted(acted.collect())
             }
@@ -209,7 +226,7 @@ impl State {
             .filter_map(|seq| self.tables.tasks.get(*seq))
             .filter(|row| row.may_run());
         let demand = rows.fold(Demand::default(), |sum, row| {
-            sum + self.demand_of_redrive(row)
+            sum + self.demand_of_redrive(row, &mut Scans::default())
         });
         self.check_space(namespace, demand, Tier::Worker)?;
         // Children go first, so that their parents wait for them. That also resumes the steps that had stopped.
@@ -222,9 +239,17 @@ impl State {
     }
 
     /// Cancels a dead-lettered step, or the dead letters that have stopped it, as far as the caller may manage them.
-    fn cancel_dead_letters(&mut self, by: Option<&Caller>, namespace: &Name, id: &TaskId) {
+    fn cancel_dead_letters(
+        &mut self,
+        by: Option<&Caller>,
+        namespace: &Name,
+        id: &TaskId,
+        scans: &mut Scans,
+    ) {
         let steps = match self.task(namespace, id) {
-            Some(row) if row.is_stopped() => self.dead_letters_before(row.seq),
+            Some(row) if row.is_stopped() => {
+                self.dead_letters_before(row.seq, &mut scans.cancelled)
+            }
             row => Vec::from_iter(row.map(|row| row.seq)),
         };
         for seq in steps {
@@ -262,16 +287,17 @@ impl State {
         }
     }
 
-    pub(crate) fn act_on(
+    pub(super) fn act_on(
         &mut self,
         namespace: &Name,
         id: TaskId,
         action: Action,
+        scans: &mut Scans,
     ) -> Result<Settled, Rejection> {
         let row = self.task(namespace, &id);
         let row = row.ok_or(Rejection::TaskNotFound { id })?;
         let plan = plan(self, row, action)?;
-        plan.check_space(self, namespace)?;
+        plan.check_space(self, namespace, scans)?;
         Ok(plan.act(self))
     }
 
@@ -293,7 +319,7 @@ impl State {
                 progress.spared += 1;
                 continue;
             }
-            match plan.check_space(self, namespace) {
+            match plan.check_space(self, namespace, &mut Scans::default()) {
                 Ok(()) if progress.tasks == 0 || self.may_move_steps() => _ = plan.act(self),
                 Err(rejection) if progress.tasks == 0 => return Outcome::ActRejected(rejection),
                 // The caller resumes at this task, and gets any rejection then.

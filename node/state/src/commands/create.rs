@@ -96,7 +96,7 @@ impl CreateRequest<'_> {
             state.check_details_capacity()?;
         }
         if let Some(parent) = &options.links.parent
-            && !self.other_effects.created.contains(&parent)
+            && !self.other_effects.created.contains(parent)
         {
             let row = find(parent).ok_or_else(|| Rejection::TaskNotFound { id: parent.clone() })?;
             state.check_accepts_children(row)?;

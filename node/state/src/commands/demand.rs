@@ -1,11 +1,12 @@
 //! How much a planned change adds to the protected bytes of its namespace.
 
+use super::actions::Scans;
 use super::{
     Condition, CreatePlan, Effect, ExtendPlan, PlannedEffect, SettleAction, SettlePlan,
     TargetQueue, Write,
 };
 use crate::data::{Demand, OutcomeClass, State};
-use crate::model::{Details, Links, Part, QueueId, Seq, TaskRow, charge};
+use crate::model::{Details, Links, QueueId, Seq, TaskRow, charge};
 use limits::WRITE_ROW_BYTES;
 
 impl State {
@@ -79,10 +80,11 @@ impl State {
     }
 
     /// A dead letter is protected already, but its group and the results of its children may not be.
-    pub(super) fn demand_of_redrive(&self, row: &TaskRow) -> Demand {
-        let results = self.results_of(row.seq);
-        let results = results.filter(|child| self.index.part_of(child) == Part::History);
-        let results: u64 = results.map(|child| self.task_bytes(child)).sum();
+    pub(super) fn demand_of_redrive(&self, row: &TaskRow, scans: &mut Scans) -> Demand {
+        let results = *scans.result_bytes.entry(row.seq).or_insert_with(|| {
+            let results = self.unretained_results(row.seq);
+            results.map(|child| self.task_bytes(child)).sum()
+        });
         let group = self.group(row.seq).map_or("", |group| group);
         Demand::of_change(0, results + self.new_group_bytes(Some(row.queue), group))
     }

@@ -157,7 +157,7 @@ impl State {
         let has_failed = found.is_some_and(|row| row.state() == TaskState::Retryable);
         if has_failed && self.feature_level().has(Feature::TickEndsBackoff) {
             // This cannot fail for a retryable task.
-            let _ = self.act_on(namespace, id, Action::Run);
+            let _ = self.act_on(namespace, id, Action::Run, &mut Default::default());
         }
     }
 

@@ -1,8 +1,10 @@
 //! Maintains groups and dependencies as tasks are created, finished and deleted.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::state::State;
+use crate::index::Child;
 use crate::model::{
     Counted, Direction, Feature, Links, LinksRow, ParentRow, Part, Phase, QueueId, Rejection, Seq,
     TaskId, TaskRow, TaskState, Turn, TurnRow, charge,
@@ -13,11 +15,11 @@ use crate::model::{
 pub struct OtherEffects<'a> {
     /// Tasks whose leases the transaction uses. They count as running even if the lease has expired, because a replaced
     /// task loses its payload and could not continue.
-    pub held: Vec<&'a TaskId>,
+    pub held: HashSet<&'a TaskId>,
     /// Tasks that the transaction finishes, which frees their unique keys.
-    pub finished: Vec<&'a TaskId>,
+    pub finished: HashSet<&'a TaskId>,
     /// Tasks that earlier effects create.
-    pub created: Vec<&'a TaskId>,
+    pub created: HashSet<&'a TaskId>,
 }
 
 impl State {
@@ -83,9 +85,6 @@ impl State {
         let known = row.group.as_ref().and_then(|name| groups.name(name));
         row.group = known.cloned().or(row.group);
         let group = row.group.clone();
-        self.index
-            .children
-            .extend(row.parent.map(|parent| (parent, seq)));
         self.index.track(
             Direction::Remove,
             &task,
@@ -95,7 +94,21 @@ impl State {
         self.tables.links.set(row, &mut self.scratch);
         self.index
             .track(Direction::Add, &task, group.as_ref(), self.extra_bytes(seq));
+        self.index_child(seq);
         self.retain_result(seq);
+    }
+
+    pub(super) fn index_child(&mut self, seq: Seq) {
+        let parent = self.tables.links.get(&seq).and_then(|row| row.parent);
+        let Some((parent, row)) = parent.and_then(|it| Some((it, self.tables.tasks.get(seq)?)))
+        else {
+            return;
+        };
+        let class = match (row.state(), self.passed_on(seq)) {
+            (TaskState::Completed, Counted::No) => Child::Done,
+            _ => Child::Open,
+        };
+        self.index.children.set(parent, seq, class);
     }
 
     /// Updates the task's group and, if the task has just finished in state `end`, its parent.
@@ -135,7 +148,7 @@ impl State {
             return;
         };
         if let Some(parent) = links.parent {
-            self.index.children.remove(&(parent, task.seq));
+            self.index.children.remove(parent, task.seq);
         }
         if let Some(group) = &links.group {
             self.update_turn(task.queue, group);
@@ -237,6 +250,7 @@ impl State {
     pub(crate) fn set_parent(&mut self, row: ParentRow) {
         if self.tables.parents.set(row, &mut self.scratch).is_none() {
             self.recharge(row.seq, 0, charge::PARENT_BYTES);
+            self.index_awaited(row.seq);
         }
     }
 

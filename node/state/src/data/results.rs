@@ -1,7 +1,20 @@
 //! Exempts finished tasks from retention and eviction while other tasks depend on them. From feature level 5 on.
+//!
+//! The indexes here are functions of the rows, and each `index_*` method recomputes its entries from them. So a call
+//! too many is harmless, and costs no pass over the children unless their retention really changes.
 
 use super::state::State;
+use crate::index::{Child, Need};
 use crate::model::{Counted, Direction, Feature, Seq, TaskRow, TaskState};
+
+/// Whether a task may still read the results of its children, as far as its own row says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reads {
+    Yes,
+    /// A step that has stopped may resume days later.
+    IfStep,
+    No,
+}
 
 impl State {
     /// Exempts a task that has just been indexed, if it must be retained.
@@ -19,12 +32,21 @@ impl State {
 
     /// Exempts all tasks that must be retained, after a snapshot is loaded or the rules have changed.
     pub(crate) fn retain_all_results(&mut self) {
-        for seq in Vec::from_iter(self.index.children.iter().map(|(_, child)| *child)) {
-            self.update_retention(seq);
+        let (links, steps, parents) = (
+            self.tables.links.clone(),
+            self.tables.steps.clone(),
+            self.tables.parents.clone(),
+        );
+        for seq in steps.keys().chain(parents.keys()) {
+            self.index_reader(*seq);
+        }
+        let children = links.values().filter(|row| row.parent.is_some());
+        for seq in children.map(|row| &row.seq).chain(steps.keys()) {
+            self.index_retention(*seq);
         }
     }
 
-    pub(super) fn update_retention(&mut self, seq: Seq) {
+    pub(super) fn index_retention(&mut self, seq: Seq) {
         let Some(row) = self.tables.tasks.get(seq).filter(|row| row.is_over()) else {
             return;
         };
@@ -37,26 +59,37 @@ impl State {
         self.update_overfull(row.queue);
     }
 
-    /// Updates the retention of what a task depends on, after it has finished, been retried or been deleted.
-    pub(super) fn update_results_read_by(&mut self, reader: Seq) {
-        let owner = self.owner_of_children(reader);
-        if owner != reader {
-            self.update_retention(owner);
+    /// Indexes what a task needs from the children that it waits for, and retains or releases that.
+    pub(super) fn index_reader(&mut self, reader: Seq) {
+        let Some(owner) = self.waits_with(reader) else {
+            return self.index_awaited(reader);
+        };
+        self.index.waiters.set(owner, reader, self.need(reader));
+        self.index_retention(owner);
+        self.index_awaited(owner);
+    }
+
+    pub(super) fn index_awaited(&mut self, parent: Seq) {
+        let is_awaited = self.tables.parents.contains_key(&parent)
+            && (self.awaits_results(parent) || self.index.waiters.has(parent, Need::Results));
+        if is_awaited == self.are_results_awaited(parent) {
+            return;
         }
-        let is_other_reader = |it| it != reader && self.awaits_results(it);
-        if self.tables.parents.contains_key(&owner) && !self.readers(owner).any(is_other_reader) {
-            for child in Vec::from_iter(self.index.children_after(owner, Seq::MIN)) {
-                self.update_retention(child);
-            }
+        match is_awaited {
+            true => self.index.awaited.insert(parent.0),
+            false => self.index.awaited.remove(parent.0),
+        }
+        for child in Vec::from_iter(self.index.children.of_class(parent, Child::Done)) {
+            self.index_retention(child);
         }
     }
 
     /// Lets go of the children of a task that was just deleted. They may no longer be steps.
     pub(super) fn release_children(&mut self, parent: Seq) {
-        for child in Vec::from_iter(self.index.children_after(parent, Seq::MIN)) {
+        self.index_awaited(parent);
+        for child in Vec::from_iter(self.index.children.after(parent, Seq::MIN)) {
             self.pass_children_on(child);
-            self.update_retention(child);
-            self.update_results_read_by(child);
+            self.index_reader(child);
         }
     }
 
@@ -91,31 +124,51 @@ impl State {
             && (self.is_needed_result(row.seq) || self.is_shared(row.seq))
     }
 
-    /// The completed children of a task.
-    pub(crate) fn results_of(&self, parent: Seq) -> impl Iterator<Item = &TaskRow> {
-        let is_retained = self.feature_level().has(Feature::RetainChildResults);
-        self.children_of(parent)
-            .filter(move |row| is_retained && row.state() == TaskState::Completed)
+    /// The completed children that a task reads, unless they are retained already.
+    pub(crate) fn unretained_results(&self, reader: Seq) -> impl Iterator<Item = &TaskRow> {
+        let owner = self.owner_of_children(reader);
+        let has_any = self.feature_level().has(Feature::RetainChildResults)
+            && !self.are_results_awaited(owner);
+        let children = has_any.then(|| self.children_of(owner, Child::Done));
+        let children = children.into_iter().flatten();
+        children.filter(|row| !self.is_retained(row))
     }
 
     pub(crate) fn are_results_awaited(&self, parent: Seq) -> bool {
-        self.readers(parent).any(|it| self.awaits_results(it))
+        self.index.awaited.contains(parent.0)
     }
 
-    /// Whether a task may still read the results of its children. A step that has stopped may resume days later.
-    pub(super) fn awaits_results(&self, seq: Seq) -> bool {
-        let is_step = || match self.feature_level().has(Feature::NeededResults) {
-            true => self.is_step(seq),
-            false => self.needs_success(seq),
-        };
-        let row = self.tables.tasks.get(seq);
-        row.is_some_and(|row| row.finished_ms().is_none() || row.may_run() && is_step())
+    pub(super) fn need(&self, seq: Seq) -> Need {
+        match self.passed_on(seq) {
+            _ if self.awaits_results(seq) => Need::Results,
+            Counted::Unfinished | Counted::Failed => Need::Outcome,
+            Counted::No => Need::Nothing,
+        }
+    }
+
+    fn awaits_results(&self, seq: Seq) -> bool {
+        match self.tables.tasks.get(seq).map(|row| row.reads()) {
+            Some(Reads::Yes) => true,
+            Some(Reads::IfStep) if self.feature_level().has(Feature::NeededResults) => {
+                self.is_step(seq)
+            }
+            Some(Reads::IfStep) => self.needs_success(seq),
+            Some(Reads::No) | None => false,
+        }
     }
 }
 
 impl TaskRow {
+    pub(super) fn reads(&self) -> Reads {
+        match self.finished_ms() {
+            None => Reads::Yes,
+            Some(_) if self.may_run() => Reads::IfStep,
+            Some(_) => Reads::No,
+        }
+    }
+
     /// Whether the task has finished and cannot be retried.
     fn is_over(&self) -> bool {
-        self.finished_ms().is_some() && !self.may_run()
+        self.reads() == Reads::No
     }
 }

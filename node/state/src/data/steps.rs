@@ -9,6 +9,7 @@
 use std::iter;
 
 use super::state::State;
+use crate::index::Need;
 use crate::model::{Counted, ParentRow, Seq, StepOptions, StepRow, charge};
 
 impl State {
@@ -44,17 +45,13 @@ impl State {
     }
 
     fn waiters(&self, seq: Seq) -> impl Iterator<Item = Seq> {
-        let waiters = self.index.waiters.range((seq, Seq::MIN)..=(seq, Seq::MAX));
-        waiters.map(|(_, waiter)| *waiter)
+        self.index.waiters.after(seq, Seq::MIN)
     }
 
     /// Whether another step still depends on this one's children.
     pub(crate) fn is_shared(&self, seq: Seq) -> bool {
-        self.waiters(seq).any(|it| self.depends_on_children(it))
-    }
-
-    fn depends_on_children(&self, seq: Seq) -> bool {
-        self.awaits_results(seq) || self.passed_on(seq) != Counted::No
+        let waiters = &self.index.waiters;
+        waiters.has(seq, Need::Results) || waiters.has(seq, Need::Outcome)
     }
 
     pub(super) fn passed_on(&self, seq: Seq) -> Counted {
@@ -86,12 +83,12 @@ impl State {
     }
 
     pub(super) fn set_step(&mut self, row: StepRow) {
-        self.index
-            .waiters
-            .extend(row.waits_with.map(|named| (named, row.seq)));
         if self.tables.steps.set(row, &mut self.scratch).is_none() {
             self.recharge(row.seq, 0, charge::STEP_BYTES);
         }
+        self.index_reader(row.seq);
+        self.index_child(row.seq);
+        self.index_retention(row.seq);
     }
 
     /// If the task is a cleanup step, updates how it counts for its parent. It must have completed.
@@ -106,9 +103,6 @@ impl State {
         }
         self.steps_moved += 1;
         self.set_step(StepRow { passes_on, ..row });
-        for seq in iter::once(seq).chain(row.waits_with) {
-            self.update_retention(seq);
-        }
         if let Some(parent) = parent {
             self.recount(parent, row.passes_on, passes_on);
         }
@@ -120,17 +114,18 @@ impl State {
             return;
         };
         if let Some(named) = row.waits_with {
-            self.index.waiters.remove(&(named, seq));
-            self.update_results_read_by(seq);
+            self.index.waiters.remove(named, seq);
+            self.index_retention(named);
+            self.index_awaited(named);
         }
         self.tables.steps.take(&seq, &mut self.scratch);
         for waiter in Vec::from_iter(self.waiters(seq).filter_map(|it| self.step(it))) {
-            self.index.waiters.remove(&(seq, waiter.seq));
+            self.index.waiters.remove(seq, waiter.seq);
             self.set_step(StepRow {
                 waits_with: None,
                 ..waiter
             });
-            if self.depends_on_children(waiter.seq) {
+            if self.need(waiter.seq) != Need::Nothing {
                 self.recount(waiter.seq, Counted::No, Counted::Failed);
             }
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::results::Reads;
 use super::state::{PayloadEffect, State};
 use crate::model::{Direction, Name, QueueId, Seq, TaskId, TaskRow, TaskState, Totals};
 
@@ -44,9 +45,9 @@ impl State {
         let row = Arc::make_mut(shared);
         self.index.track(Direction::Remove, row, group, extra_bytes);
         let before = u128::from_le_bytes(row.hash);
-        let (was_finished, state_before) = (row.finished_ms().is_some(), row.state());
+        let state_before = row.state();
         let had_payload = row.payload().is_some();
-        let could_expire = row.can_expire();
+        let (could_expire, read_before) = (row.can_expire(), row.reads());
         let changed = change(row);
         if !had_payload && row.payload().is_some() {
             row.end_without_payload(self.tables.meta.wall_time_ms);
@@ -56,9 +57,8 @@ impl State {
         self.index.track(Direction::Add, row, group, extra_bytes);
         let (queue, task_state) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
-        let can_expire = row.can_expire();
-        let drops_payload = had_payload && row.payload().is_none();
-        if drops_payload {
+        let (can_expire, reads) = (row.can_expire(), row.reads());
+        if had_payload && row.payload().is_none() {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
         if is_finished {
@@ -75,24 +75,27 @@ impl State {
             }
             _ => {}
         }
-        if was_finished != is_finished {
+        if state_before != task_state {
             self.index_key(seq);
         }
         if could_expire != can_expire {
             self.index_expiration(seq);
         }
+        if read_before != reads {
+            self.index_reader(seq);
+        }
         if links.is_some() {
             if task_state == TaskState::Completed && state_before != task_state {
+                self.index_child(seq);
                 self.pass_children_on(seq);
                 if state_before == TaskState::Discarded {
                     self.uncount_failed_child(seq);
                 }
             }
             self.update_links(seq, is_finished.then_some(task_state));
-            self.retain_result(seq);
         }
-        if was_finished != is_finished || drops_payload {
-            self.update_results_read_by(seq);
+        if reads == Reads::No {
+            self.retain_result(seq);
         }
         self.update_overfull(queue);
         Some(changed)

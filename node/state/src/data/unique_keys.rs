@@ -23,18 +23,21 @@ impl State {
         other_effects: &OtherEffects<'_>,
     ) -> Option<(&TaskRow, bool)> {
         let key: Arc<str> = unique.key.as_str().into();
-        let all = (queue, key.clone(), Seq::MIN)..=(queue, key, Seq::MAX);
-        let seqs = self.index.keys.range(all).map(|(_, _, seq)| *seq);
-        let rows = seqs.filter_map(|seq| Some(&**self.tables.tasks.get(seq)?));
-        let rows = rows.filter(|row| !other_effects.finished.contains(&&row.id));
-        let rows = rows.filter(|row| {
-            !self.feature_level().has(Feature::EagerExpiration) || !self.is_expired(row)
-        });
-        let mut rows = rows.map(|row| {
-            let is_held = other_effects.held.contains(&&row.id);
-            (row, is_held || row.state() == TaskState::Running)
-        });
-        let (row, is_running) = rows.find(|(_, is_running)| unique.running || !is_running)?;
+        let is_held = |row: &TaskRow| other_effects.held.contains(&row.id);
+        let holders = |is_running| {
+            let entry = |seq| (queue, key.clone(), is_running, seq);
+            let entries = self.index.keys.range(entry(Seq::MIN)..=entry(Seq::MAX));
+            let rows = entries.filter_map(|(.., seq)| Some(&**self.tables.tasks.get(*seq)?));
+            rows.filter(|row| {
+                let is_expired =
+                    self.feature_level().has(Feature::EagerExpiration) && self.is_expired(row);
+                !is_expired && !other_effects.finished.contains(&row.id)
+            })
+        };
+        let waiting = holders(false).find(|row| unique.running || !is_held(row));
+        let running = unique.running.then(|| holders(true).next()).flatten();
+        let row = waiting.into_iter().chain(running).min_by_key(|it| it.seq)?;
+        let is_running = is_held(row) || row.state() == TaskState::Running;
         Some((row, unique.replace && !is_running))
     }
 
@@ -48,21 +51,26 @@ impl State {
 
     /// Keeps a task's key in the index while the task is unfinished.
     pub(crate) fn index_key(&mut self, seq: Seq) {
-        let (Some(key), Some(row)) = (self.tables.keys.get(&seq), self.tables.tasks.get(seq))
-        else {
+        let Some(key) = self.tables.keys.get(&seq) else {
             return;
         };
-        let entry = (row.queue, key.key.clone(), seq);
-        match row.finished_ms() {
-            None => self.index.keys.insert(entry),
-            Some(_) => self.index.keys.remove(&entry),
+        let Some(row) = self.tables.tasks.get(seq) else {
+            return;
         };
+        let entry = |is_running| (row.queue, key.key.clone(), is_running, seq);
+        self.index.keys.remove(&entry(false));
+        self.index.keys.remove(&entry(true));
+        if row.finished_ms().is_none() {
+            let is_running = row.state() == TaskState::Running;
+            self.index.keys.insert(entry(is_running));
+        }
     }
 
     /// Cleans up after a task that was just deleted.
     pub(crate) fn delete_key(&mut self, task: &TaskRow) {
         if let Some(row) = self.tables.keys.take(&task.seq, &mut self.scratch) {
-            let entry = (task.queue, row.key.clone(), task.seq);
+            let is_running = task.state() == TaskState::Running;
+            let entry = (task.queue, row.key.clone(), is_running, task.seq);
             self.index.keys.remove(&entry);
         }
     }

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use super::state::State;
+use crate::index::Child;
 use crate::model::{
     Counted, Feature, LimitKind, Phase, Rejection, Seq, TaskRow, TaskState, failure,
 };
@@ -32,11 +33,10 @@ impl State {
             .is_some_and(|row| row.details.needs_success)
     }
 
-    /// The tasks that this one directly waits for.
-    pub(crate) fn children_of(&self, seq: Seq) -> impl Iterator<Item = &TaskRow> {
-        let children = self
-            .index
-            .children_after(self.owner_of_children(seq), Seq::MIN);
+    /// The tasks of one class that this one directly waits for.
+    pub(super) fn children_of(&self, seq: Seq, class: Child) -> impl Iterator<Item = &TaskRow> {
+        let owner = self.owner_of_children(seq);
+        let children = self.index.children.of_class(owner, class);
         children.filter_map(|seq| self.tables.tasks.get(seq).map(|row| &**row))
     }
 
@@ -69,7 +69,7 @@ impl State {
             .get(next)
             .filter(|_| steps.len() <= WORKFLOW_STEPS_MAX)
         {
-            let children = self.index.children_after(parent, Seq::MIN);
+            let children = self.index.children.after(parent, Seq::MIN);
             steps.extend(children.take(WORKFLOW_STEPS_MAX));
             next += 1;
         }
@@ -155,17 +155,9 @@ impl State {
         }
     }
 
-    /// The children that have not completed, or that pass on such a child of their own.
-    fn open_children(&self, seq: Seq) -> impl Iterator<Item = &TaskRow> {
-        let is_open = |row: &&TaskRow| {
-            row.state() != TaskState::Completed || self.passed_on(row.seq) != Counted::No
-        };
-        self.children_of(seq).filter(is_open)
-    }
-
     /// Names the step that failed first in the chain, which is the one to retry.
     fn reason_to_stop(&self, seq: Seq) -> Box<str> {
-        let first = |seq| self.open_children(seq).next();
+        let first = |seq| self.children_of(seq, Child::Open).next();
         let mut earlier = iter::successors(first(seq), |row| first(row.seq));
         match earlier.find(|row| row.state() != TaskState::Completed) {
             Some(child) if child.is_stopped() => child.history().error.clone().unwrap_or_default(),
@@ -174,12 +166,12 @@ impl State {
         }
     }
 
-    /// The dead letters that have stopped a step.
-    pub(crate) fn dead_letters_before(&self, seq: Seq) -> Vec<Seq> {
-        let (mut found, mut seen, mut next) = (Vec::new(), BTreeSet::new(), vec![seq]);
+    /// The dead letters that have stopped a step. Skips the children of the parents in `seen`, and adds to those.
+    pub(crate) fn dead_letters_before(&self, seq: Seq, seen: &mut BTreeSet<Seq>) -> Vec<Seq> {
+        let (mut found, mut next) = (Vec::new(), vec![seq]);
         while let Some(step) = next.pop() {
             if seen.insert(self.owner_of_children(step)) {
-                for child in self.open_children(step) {
+                for child in self.children_of(step, Child::Open) {
                     found.extend((child.state() == TaskState::Discarded).then_some(child.seq));
                     next.push(child.seq);
                 }

@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::encode::encode_into;
 use super::row::Row;
+use super::visit;
 use crate::model::{Meta, TaskRow};
 
 const META: u8 = 1;
@@ -38,6 +39,7 @@ impl RowsHash {
 }
 
 pub(crate) fn row_hash(row: &Row<'_>, scratch: &mut Vec<u8>) -> u128 {
+    visit();
     scratch.clear();
     encode_into(row, scratch);
     scratch[0] += TABLES_FROM;

@@ -12,6 +12,7 @@ mod table;
 mod tables;
 mod task;
 mod task_table;
+mod visits;
 
 pub(crate) use self::encode::encode_into;
 pub use self::hash::*;
@@ -21,3 +22,4 @@ pub use self::row::*;
 pub use self::table::*;
 pub use self::tables::*;
 pub use self::task_table::*;
+pub(crate) use self::visits::*;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdSet;
 
+use super::visit;
 use crate::model::{Direction, NamespaceId, RecordRow};
 
 /// Two numbers that depend on the order, then the record's key.
@@ -68,6 +69,7 @@ impl<O: RecordOrder> SortedRecords<O> {
     }
 
     pub fn get(&self, sort_key: SortKey<'_>) -> Option<&Arc<RecordRow>> {
+        visit();
         self.0.get(&Probe(sort_key)).map(|by| &by.0)
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::{InvalidSnapshot, Row, row_hash};
+use super::{InvalidSnapshot, Row, row_hash, visit};
 use crate::model::{
     DetailsRow, ErrorsRow, GroupRow, GroupWindowRow, LinksRow, Name, NamespaceId, ParentRow,
     QueueId, ScheduleRow, Seq, StepRow, TurnRow, UniqueKeyRow,
@@ -142,7 +142,8 @@ impl<R: Keyed<Key = (QueueId, Arc<str>)>> Table<R> {
     /// The rows of a queue's groups, from the name `first` on.
     pub(crate) fn of_queue(&self, queue: QueueId, first: &str) -> impl Iterator<Item = &R> {
         let rows = self.rows.range((queue, Arc::<str>::from(first))..);
-        rows.map_while(move |((of, _), row)| (*of == queue).then_some(&**row))
+        rows.inspect(|_| visit())
+            .map_while(move |((of, _), row)| (*of == queue).then_some(&**row))
     }
 }
 
@@ -161,6 +162,7 @@ impl<R: Keyed> Deref for Table<R> {
     type Target = OrdMap<R::Key, Arc<R>>;
 
     fn deref(&self) -> &OrdMap<R::Key, Arc<R>> {
+        visit();
         &self.rows
     }
 }

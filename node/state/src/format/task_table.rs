@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::visit;
 use crate::model::{Seq, TaskRow};
 
 const PAGE_ROWS: usize = 8;
@@ -75,6 +76,7 @@ impl TaskTable {
 }
 
 fn page_and_slot(seq: Seq) -> (u64, usize) {
+    visit();
     let page_rows = PAGE_ROWS as u64;
     (seq.0 / page_rows, (seq.0 % page_rows) as usize)
 }

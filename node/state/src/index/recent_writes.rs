@@ -18,10 +18,10 @@ const SHORTAGE_BYTES: usize = 200;
 #[derive(Default)]
 pub struct RecentWrites {
     /// The first half of each id, and the row's position among all transactions ever stored.
-    positions: BTreeSet<(u64, u64)>,
+    pub(crate) positions: BTreeSet<(u64, u64)>,
     /// The number of rows that have been removed from the front.
-    expired: u64,
-    bytes: u64,
+    pub(crate) expired: u64,
+    pub(crate) bytes: u64,
 }
 
 impl RecentWrites {

@@ -40,7 +40,7 @@ impl Slot {
 /// Never iterated, because hash order differs between members.
 pub(crate) struct TaskIdIndex<S = RandomState> {
     pub shards: Vec<HashTable<Slot>>,
-    hasher: S,
+    pub hasher: S,
 }
 
 impl<S: BuildHasher + Default> Default for TaskIdIndex<S> {

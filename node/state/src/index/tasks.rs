@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Accounts, IdAllocator, KeptPayloads, TaskIdIndex};
+use super::{Accounts, Child, IdAllocator, KeptPayloads, Need, Relation, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
     DelayTime, Direction, LeaseTime, Name, NamespaceId, Part, Phase, QueueId, QueueSettings, Seq,
     TaskId, TaskRow, WallTime, charge,
 };
-use crate::queue::QueueIndex;
+use crate::queue::{QueueIndex, SeqSet};
 
 /// Sorted by hash, so that a lookup compares numbers instead of long, similar texts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,8 +29,8 @@ impl ClaimId {
 
 #[derive(Default)]
 pub(crate) struct TaskIndex {
-    namespaces: BTreeMap<Name, NamespaceId>,
-    queue_ids: BTreeMap<(NamespaceId, Name), QueueId>,
+    pub namespaces: BTreeMap<Name, NamespaceId>,
+    pub queue_ids: BTreeMap<(NamespaceId, Name), QueueId>,
     /// Indexed by `QueueId`. Unused ids hold an empty placeholder.
     pub queues: Vec<QueueIndex>,
     pub namespace_allocator: IdAllocator,
@@ -48,10 +48,11 @@ pub(crate) struct TaskIndex {
     /// The oldest finished task of each queue, by finish time and by the end of its retention.
     pub finished: BTreeSet<(WallTime, Seq)>,
     pub retained_until: BTreeSet<(WallTime, Seq)>,
-    /// As (parent, child). The parent may have been deleted.
-    pub children: BTreeSet<(Seq, Seq)>,
-    /// As (step, step that waits with it).
-    pub waiters: BTreeSet<(Seq, Seq)>,
+    pub children: Relation<Child>,
+    /// The steps that wait with each step.
+    pub waiters: Relation<Need>,
+    /// The parents whose children's results some task may still read.
+    pub awaited: SeqSet,
     /// Discarded and cancelled tasks that can be retried, by finish time.
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
     pub kept_payloads: KeptPayloads,
@@ -61,8 +62,8 @@ pub(crate) struct TaskIndex {
     pub claims: BTreeSet<(NamespaceId, ClaimId, u32, Seq)>,
     /// Running suspects by (namespace, worker, seq).
     pub suspects: BTreeSet<(NamespaceId, Arc<str>, Seq)>,
-    /// Unfinished tasks with a unique key, by (queue, key, seq).
-    pub keys: BTreeSet<(QueueId, Arc<str>, Seq)>,
+    /// Unfinished tasks with a unique key, by (queue, key, whether it is running, seq).
+    pub keys: BTreeSet<(QueueId, Arc<str>, bool, Seq)>,
     /// Queues in which a task may have become claimable since the last `take_ready_queues`.
     pub ready_queues: BTreeSet<QueueId>,
     /// Rate-limited queues, by the time at which they may start a task again.
@@ -181,14 +182,6 @@ impl TaskIndex {
             .filter(|(_, id, ..)| *id.text == *claim_id)
             .map(|(_, _, _, seq)| *seq)
             .collect()
-    }
-
-    /// The children of a task that come after `after`, in creation order.
-    pub fn children_after(&self, parent: Seq, after: Seq) -> impl Iterator<Item = Seq> {
-        let children = self
-            .children
-            .range((parent, Seq(after.0.saturating_add(1)))..=(parent, Seq::MAX));
-        children.map(|(_, child)| *child)
     }
 
     pub fn runs_suspect(&self, namespace: NamespaceId, worker: &str) -> bool {

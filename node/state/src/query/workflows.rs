@@ -75,7 +75,8 @@ impl State {
         let seqs = match query.only_children {
             true => Vec::from_iter(
                 self.index
-                    .children_after(self.owner_of_children(row.seq), Seq(query.after_seq))
+                    .children
+                    .after(self.owner_of_children(row.seq), Seq(query.after_seq))
                     .take(WORKFLOW_STEPS_MAX),
             ),
             false => self.workflow(row.seq)?,

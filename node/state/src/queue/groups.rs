@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::available::{AvailableTasks, is_available_since_creation};
 use super::seq_set::SeqSet;
-use crate::format::TaskTable;
+use crate::format::{TaskTable, visit};
 use crate::model::{
     Direction, GroupOverride, GroupSettings, Seq, TaskRow, TaskState, Turn, WallTime,
 };
@@ -208,6 +208,7 @@ pub(crate) struct Group {
 impl Group {
     /// How many of its tasks could start now.
     pub fn startable(&self, settings: GroupSettings) -> u64 {
+        visit();
         let candidates = match settings.ordered {
             true => u64::from(self.fifo_head().is_some()),
             false => self.waiting,

@@ -33,6 +33,11 @@ impl SeqSet {
         }
     }
 
+    pub fn contains(&self, seq: u64) -> bool {
+        let word = self.0.get(&(seq / BITS));
+        word.is_some_and(|word| word & 1 << (seq % BITS) != 0)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -10,7 +10,7 @@ use crate::commands::{
     Action, Claim, Claimed, Command, Created, Entry, Extend, Outcome, Settle, SettleAction,
     Settled, Target,
 };
-use crate::data::{Loader, PayloadEffect};
+use crate::data::PayloadEffect;
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
     Backoff, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId, Token,
@@ -19,11 +19,12 @@ use crate::model::{
 use crate::query::{Search, Selection, TaskFilter, TaskPage, collect};
 
 mod commands;
-mod facts;
 pub mod golden;
 pub mod records;
+mod reloaded;
 
 pub use commands::*;
+pub use reloaded::{assert_equals_reloaded, reload};
 
 pub fn name(text: &str) -> Name {
     Name::parse(text).expect("tests use valid names")
@@ -295,16 +296,9 @@ impl World {
             .task
     }
 
-    /// Checks the invariants: the hash and indexes match the rows, and exactly the tasks that can still run have
-    /// payloads.
+    /// Checks that the state equals its reloaded copy, and that exactly the tasks that can still run have payloads.
     pub fn check(&self) {
-        assert_eq!(self.state.hash(), self.state.tables().rehash());
-        let rebuilt = reload(&self.state);
-        assert_eq!(self.state.index.facts(), rebuilt.index.facts());
-        let records = self.state.record_index.facts();
-        assert_eq!(records, rebuilt.record_index.facts());
-        assert_eq!(self.state.schedule_index, rebuilt.schedule_index);
-        assert_eq!(self.state.next_deadlines(), rebuilt.next_deadlines());
+        assert_equals_reloaded(&self.state);
         let expected = self.state.tables().payloads();
         assert!(
             expected
@@ -316,16 +310,4 @@ impl World {
             self.payloads.values().map(|p| p.len() as u64).sum::<u64>()
         );
     }
-}
-
-/// Round-trips the state through its snapshot encoding.
-pub fn reload(state: &State) -> State {
-    let tables = state.tables();
-    let mut loader = Loader::new(tables.meta.clone(), state.limits);
-    for row in tables.rows() {
-        let bytes = postcard::to_stdvec(&row).expect("plain values");
-        let row = postcard::from_bytes(&bytes).expect("a row");
-        loader.row(row).expect("in order");
-    }
-    loader.finish(tables.hash()).expect("the same hash")
 }

@@ -172,7 +172,7 @@ impl State {
         for effect in &write.effects {
             if let EffectTarget::HeldTask { id, finishes } = effect.rule().target() {
                 let other_effects = &mut context.other_effects;
-                other_effects.held.push(id);
+                other_effects.held.insert(id);
                 other_effects.finished.extend(finishes.then_some(id));
             }
         }
@@ -193,7 +193,7 @@ impl State {
                     })?;
                     match held {
                         HeldLease::Record { key, .. } => _ = context.held.insert(key),
-                        HeldLease::Task { id, .. } => context.other_effects.held.push(id),
+                        HeldLease::Task { id, .. } => _ = context.other_effects.held.insert(id),
                     }
                 }
             }

@@ -196,3 +196,30 @@ fn a_list_reaches_an_old_workflow_in_several_steps() {
         (1, "0-0", None)
     );
 }
+
+#[test]
+fn a_late_complete_with_a_kept_payload_releases_the_results_that_it_read() {
+    let mut world = latest_world();
+    let settings = v1::QueueRules {
+        keep_payloads: true,
+        crashes_max: 1,
+        ..Default::default()
+    };
+    world.one(Command::ConfigureQueue(configure_of("q", settings)));
+    let ship = v1::NewTask {
+        payload: "parcel".into(),
+        ..step("ship", "")
+    };
+    let steps = vec![ship, step("charge", "ship")];
+    world.client("ns").create_all(steps).unwrap();
+    let charge = world.client("ns").claim(1).remove(0);
+    world.client("ns").settle(&charge, complete()).unwrap();
+    let ship = world.client("ns").claim(1).remove(0);
+    world.pass(3_600_000);
+    assert_eq!(world.message("ship").state(), v1::TaskState::Discarded);
+    world.client("ns").settle(&ship, complete()).unwrap();
+    world.check();
+
+    world.pass(Limits::default().finished_age_ms_max - 1);
+    assert!(world.get("charge").is_none() && world.get("ship").is_some());
+}
