@@ -22,6 +22,8 @@ mod commands;
 pub mod golden;
 pub mod records;
 mod reloaded;
+#[cfg(test)]
+pub(crate) mod variants;
 
 pub use commands::*;
 pub use reloaded::{assert_equals_reloaded, reload};

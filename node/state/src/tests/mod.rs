@@ -40,6 +40,7 @@ mod recorded;
 mod records;
 mod retries;
 mod rows;
+mod scaling;
 mod schedules;
 mod search;
 mod settles;
