@@ -140,6 +140,10 @@ pub const TICK_ITEMS_MAX: usize = 10_000;
 /// The most steps that a workflow may have to be read or changed as a whole, which blocks apply.
 pub const WORKFLOW_STEPS_MAX: usize = 100_000;
 
+/// The lease time between the state hashes that members report. Versions that differ in it cannot be compared.
+pub const STATE_HASH_INTERVAL_MS: u64 = 60_000;
+pub const RECENT_HASHES_MAX: usize = 16;
+
 /// Bytes of one Raft entry, and of one batch of entries sent to a follower.
 pub const ENTRY_BYTES_MAX: usize = scaled(4 << 20);
 pub const APPEND_BYTES_MAX: usize = scaled(1 << 20);
@@ -151,6 +155,8 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = scaled(1 << 20);
 /// Commands batched into one Raft entry, and their size.
 pub const ENTRY_COMMANDS_MAX: usize = 1_024;
 pub const ENTRY_COMMAND_BYTES_MAX: usize = scaled(1 << 20);
+/// Tasks that the claims of one entry may return. The leader holds them until the whole entry is applied.
+pub const ENTRY_CLAIMED_TASKS_MAX: usize = 100_000;
 /// Entries that the leader has in flight.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// Minimum number of commands for an entry to start while others are in flight.

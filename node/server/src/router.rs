@@ -165,7 +165,13 @@ impl ClientPort {
                         || ui::serve(&request).or_else(|| session::serve(&dispatcher, &request));
                     match matched.is_err().then(file).flatten() {
                         Some(file) => buffer(file?).await,
-                        None => crate::http::serve(&dispatcher, matched, request).await,
+                        None => match crate::http::serve(&dispatcher, matched, request).await {
+                            // The conflicting record may be large, so it needs memory like any response.
+                            Err(problem) if problem.record.is_some() => {
+                                buffer(problem.into_response()).await
+                            }
+                            result => result,
+                        },
                     }
                 }
                 Target::Sqs => {

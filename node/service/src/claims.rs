@@ -359,8 +359,11 @@ impl Dispatcher {
         }
     }
 
+    /// Only a repeated claim reserves no tasks.
     fn propose(&mut self, id: u64, waiter: Waiter, reservation: Option<Reservation>) {
-        let proposed = self.proposer.propose(Command::Claim(waiter.claim.clone()));
+        let proposed = self
+            .proposer
+            .propose_claim(&waiter.claim, reservation.is_none());
         let claim = waiter.call.claim().clone();
         *self.proposed.entry(claim).or_default() += 1;
         let flight = Box::pin(async move {

@@ -142,6 +142,7 @@ metrics! {
     evicted: Family<Labels<1>, Counter> = Family::default(), "evicted", "History that the store has deleted, and progress that it has dropped, for lack of space";
     pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
     pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
+    pub apply_seconds: Histogram = latency(), "apply_seconds", "Time to apply one Raft entry to the state";
     pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
     pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Torn, unacknowledged log frames truncated at startup";
     pub payloads_repaired: Counter = Counter::default(), "payloads_repaired", "Damaged payloads that this member has repaired";

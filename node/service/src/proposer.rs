@@ -20,10 +20,11 @@ use crate::metrics::Metrics;
 use crate::pool::Pool;
 use crate::request::Error;
 use limits::{
-    COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_MAX,
+    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, ENTRY_CLAIMED_TASKS_MAX, ENTRY_COMMAND_BYTES_MAX,
+    ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_MAX,
 };
 use raft::consensus::{Consensus, ProposeError};
-use state::commands::{Command, Entry, Outcome};
+use state::commands::{Claim, Command, Entry, Outcome};
 use storage::types::EntryBytes;
 
 /// How long entries may be in flight before the leader checks whether it has lost its quorum.
@@ -36,6 +37,8 @@ pub type Receiver = oneshot::Receiver<Result<Outcome, ProposeError>>;
 
 struct Proposal {
     command: Bytes,
+    /// The most tasks that its outcome can have, if it is a claim.
+    claimed_tasks: usize,
     reply: Reply,
 }
 
@@ -81,6 +84,16 @@ impl Proposer {
         self.queue(self.encode(&command, None)?)
     }
 
+    /// Like `propose`. A repeated claim gets all tasks of its claim id, however few it asks for.
+    pub fn propose_claim(&self, claim: &Claim, is_repeat: bool) -> Result<Receiver, Error> {
+        let claimed_tasks = match is_repeat {
+            true => BATCH_ITEMS_MAX,
+            false => claim.tasks_max as usize,
+        };
+        let command = self.encode(&Command::Claim(claim.clone()), None)?;
+        self.send(command, claimed_tasks)
+    }
+
     /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
     pub fn encode(&self, command: &Command, encoded: Option<Bytes>) -> Result<Bytes, Error> {
         self.level_gate.admit(|| level::of_command(command))?;
@@ -95,10 +108,18 @@ impl Proposer {
 
     /// Queues a command that `encode` has returned.
     pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
+        self.send(command, 0)
+    }
+
+    fn send(&self, command: Bytes, claimed_tasks: usize) -> Result<Receiver, Error> {
         let slot = self.queue.try_reserve().map_err(|_| too_many_proposals())?;
         let (reply, outcome) = oneshot::channel();
         self.pool.charge(command.len());
-        slot.send(Proposal { command, reply });
+        slot.send(Proposal {
+            command,
+            claimed_tasks,
+            reply,
+        });
         // The proposer task holds one more command while it waits.
         self.pipeline.notify_waiting(self.waiting() + 1);
         Ok(outcome)
@@ -230,10 +251,12 @@ fn fill_batch(
     batch: &mut Vec<Proposal>,
 ) -> Option<Proposal> {
     let mut bytes: usize = batch.iter().map(|proposal| proposal.command.len()).sum();
+    let mut claimed_tasks: usize = batch.iter().map(|proposal| proposal.claimed_tasks).sum();
     while batch.len() < ENTRY_COMMANDS_MAX {
         let Ok(next) = waiting.try_recv() else { break };
         bytes += next.command.len();
-        if bytes > ENTRY_COMMAND_BYTES_MAX {
+        claimed_tasks += next.claimed_tasks;
+        if bytes > ENTRY_COMMAND_BYTES_MAX || claimed_tasks > ENTRY_CLAIMED_TASKS_MAX {
             return Some(next);
         }
         batch.push(next);

@@ -237,7 +237,7 @@ impl Service {
             Ok(started) => started,
             Err(error) => return encode(Err(error)),
         };
-        let response = reservation.respond(&self.pool, encode(response.await));
+        let response = reservation.respond(&self.pool, response.await, encode);
         response.unwrap_or_else(|exhausted| encode(Err(exhausted.into())))
     }
 

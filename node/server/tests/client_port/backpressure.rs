@@ -4,6 +4,7 @@ use bytes::Bytes;
 use limits::{BufferPlan, PAYLOAD_BYTES_MAX};
 use reqwest::StatusCode;
 use service::request::{Request, Response};
+use state::commands::Outcome;
 
 use crate::fixture::*;
 
@@ -50,4 +51,33 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
         assert!(response.bytes().await.unwrap().len() > PAYLOAD_BYTES_MAX);
     }
     assert_eq!(send().await.status(), StatusCode::OK);
+}
+
+#[tokio::test]
+async fn unread_conflicts_with_a_large_record_are_limited_too() {
+    taskstore_api::tls::install_crypto_provider();
+    let value = Bytes::from(vec![7; 1 << 20]);
+    let fit = BufferPlan::default().pool_bytes / 4 / value.len();
+    let port = Port::new(move |request| {
+        let mut response = success(request);
+        if let Response::Outcome(Outcome::Written(Ok(written))) = &mut response {
+            (written.done, written.found) = (false, vec![record("a")]);
+            (written.found[0].value, written.found[0].lease_token) = (value.clone(), 5);
+        }
+        Ok(response)
+    });
+    let url = listen(port.router()).await + "/v1/namespaces/n/records/a:acquire";
+    let client = reqwest::Client::builder().http2_prior_knowledge();
+    let client = client.http2_initial_stream_window_size(1 << 10).build();
+    let client = client.unwrap();
+    let mut unread = Vec::new();
+    let rejected = loop {
+        let response = client.post(&url).body("{}").send().await.unwrap();
+        match response.status() {
+            StatusCode::CONFLICT => unread.push(response),
+            _ => break response,
+        }
+        assert!(unread.len() <= fit, "{} responses are kept", unread.len());
+    };
+    assert!(!unread.is_empty() && rejected.headers().contains_key("retry-after"));
 }

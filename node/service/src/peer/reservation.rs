@@ -7,8 +7,10 @@ use bytes::Bytes;
 use crate::pool::{
     CALL_BYTES, Exhausted, Permit, Pool, Priority, REQUEST_COPIES, SMALL_RESPONSE_BYTES,
 };
-use crate::request::Request;
-use state::commands::{Command, Effect};
+use crate::request::{Error, Request, Response};
+use limits::RECORD_OVERHEAD_BYTES;
+use state::commands::{Command, Effect, Outcome};
+use state::query::Record;
 
 pub struct Reservation {
     _request: Permit,
@@ -33,14 +35,40 @@ impl Reservation {
         })
     }
 
-    /// Holds memory for a response until it is sent. Only that of a read can be rejected.
-    pub fn respond(self, pool: &Arc<Pool>, response: Bytes) -> Result<Bytes, Exhausted> {
+    /// Encodes a response, and holds memory for it until it is sent. Only that of a read or of a conflict can be
+    /// rejected, because they have changed nothing.
+    pub fn respond(
+        self,
+        pool: &Arc<Pool>,
+        response: Result<Response, Error>,
+        encode: impl FnOnce(Result<Response, Error>) -> Bytes,
+    ) -> Result<Bytes, Exhausted> {
+        // Until it is encoded, a conflict shares its values with the state. One entry may have gigabytes of them.
+        let conflict_bytes = response.as_ref().map_or(0, conflict_bytes);
+        if conflict_bytes > SMALL_RESPONSE_BYTES {
+            let permit = pool.reserve(None, conflict_bytes, Priority::Normal)?;
+            return Ok(permit.attach(encode(response)));
+        }
+        let response = encode(response);
         let permit = match response.len() {
             ..=SMALL_RESPONSE_BYTES => return Ok(response),
             bytes if self.is_read => pool.reserve(None, bytes, Priority::Normal)?,
             bytes => pool.permit(None).force(bytes),
         };
         Ok(permit.attach(response))
+    }
+}
+
+/// The approximate size of the records that have blocked a transaction.
+fn conflict_bytes(response: &Response) -> usize {
+    let bytes = |it: &Record| {
+        RECORD_OVERHEAD_BYTES + it.key.as_str().len() + it.value.len() + it.holder.len()
+    };
+    match response {
+        Response::Outcome(Outcome::Written(Ok(written))) if !written.done => {
+            written.found.iter().map(bytes).sum()
+        }
+        _ => 0,
     }
 }
 

@@ -24,7 +24,10 @@ use crate::request::{
     ChangesAfter, Error, List, LocalRequest, Request, Response, UnavailableCause,
 };
 use crate::{Origin, Service};
-use limits::{BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, RESPONSE_BYTES_MAX};
+use limits::{
+    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, ENTRY_CLAIMED_TASKS_MAX, PIPELINED_COMMANDS_MIN,
+    RESPONSE_BYTES_MAX,
+};
 use raft::consensus::Consensus;
 use raft::testing::cluster::{Application, ClusterOf, id};
 use raft::transport::peers::Peers;
@@ -36,8 +39,8 @@ use state::commands::{
 use state::legacy::LegacyCreate;
 use state::model::{CreateTasks, Key, Level, Name, NewTask, Rejection, TaskId, TaskView, Token};
 use state::query::{Selection, TaskPage};
-use state::testing::creation;
-use state::testing::records::write;
+use state::testing::records::{is_at, put, write};
+use state::testing::{claim_of, creation};
 use storage::shared_state::SharedState;
 
 pub type Cluster = ClusterOf<Service>;
@@ -646,6 +649,54 @@ async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_lar
     drop(workers);
     let claimed = tasks(cluster.call(follower, claim("y", A_WHILE_MS)).await);
     assert_eq!(claimed[0].task.task.attempts, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_memory_rejects_a_forwarded_conflict_with_a_large_record() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    let large = write("first", vec![], vec![put("large", &"7".repeat(100_000))]);
+    let large = Request::Write(Command::Write(large));
+    cluster.call(leader, large).await.unwrap();
+    let request = || Request::WriteRecords {
+        write: write("second", vec![is_at("large", 0)], vec![put("large", "")]),
+        wait_ms: 0,
+    };
+    let pool = &cluster.member(leader).application.leader.reader.pool;
+    let full = std::iter::from_fn(|| pool.reserve(None, 100_000, Priority::Normal).ok());
+    let full = Vec::from_iter(full);
+    let rejected = cluster.call(cluster.follower(leader), request()).await;
+    assert!(matches!(rejected, Err(Error::Overloaded { .. })));
+    drop(full);
+    let conflict = cluster.call(cluster.follower(leader), request()).await;
+    let Ok(Response::Outcome(Outcome::Written(Ok(conflict)))) = conflict else {
+        panic!("{conflict:?}");
+    };
+    assert_eq!(conflict.found[0].value.len(), 100_000);
+}
+
+/// On one thread, all claims are queued before the proposer runs.
+#[tokio::test]
+async fn an_entry_is_closed_once_its_claims_may_return_too_many_tasks() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let proposer = cluster.member(leader).application.proposer();
+    let full = ENTRY_CLAIMED_TASKS_MAX / BATCH_ITEMS_MAX;
+    for (claims, tasks_max, is_repeat, entries) in [
+        (3 * full, 1, false, 1),
+        (3 * full, BATCH_ITEMS_MAX, false, 3),
+        (3 * full + 1, BATCH_ITEMS_MAX, false, 4),
+        (3 * full, 1, true, 3),
+    ] {
+        let claim = claim_of(&["q"], "c", tasks_max as u32);
+        let before = cluster.last_applied(leader);
+        let propose = |_| proposer.propose_claim(&claim, is_repeat).unwrap();
+        for outcome in Vec::from_iter((0..claims).map(propose)) {
+            outcome.await.unwrap().unwrap();
+        }
+        assert_eq!(cluster.last_applied(leader) - before, entries);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
