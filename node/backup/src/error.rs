@@ -35,6 +35,18 @@ pub enum Error {
     Taken { object: String, reason: String },
     #[error("{object} is damaged: {reason}")]
     Damaged { object: String, reason: String },
+    /// Every checksum matches, so the fault may be in either state.
+    #[error(
+        "replaying the log after {after} gives a different state than {object} has: {replayed} instead of {expected}; \
+         the members that wrote them may have diverged, so check the store's Diverged condition"
+    )]
+    DifferentState {
+        object: String,
+        /// The backup that the replay began with.
+        after: String,
+        replayed: String,
+        expected: String,
+    },
     #[error("{object} has {what} {found}, but this version supports {what}s up to {known}")]
     Newer {
         object: String,
@@ -152,6 +164,7 @@ impl Error {
             | Error::Missing { .. }
             | Error::Taken { .. }
             | Error::Damaged { .. }
+            | Error::DifferentState { .. }
             | Error::Newer { .. }
             | Error::Foreign { .. }
             | Error::Locked { .. }

@@ -39,7 +39,7 @@ pub struct RestoreTestReport {
 }
 
 /// Needs as much memory as a member with this state, and space for a member's volume in `directory`, which is left
-/// empty. An error names the faulty object.
+/// empty. An error names the object concerned.
 pub async fn test_restore(
     archive: &Archive,
     directory: &Path,
@@ -113,13 +113,12 @@ pub fn check_same_state(
     );
     match found == expected {
         true => Ok(()),
-        false => Err(Error::damaged(
-            object,
-            format!(
-                "replaying the log after {} gives a different state: {found:?} instead of {expected:?}",
-                replayed.backup
-            ),
-        )),
+        false => Err(Error::DifferentState {
+            object: object.into(),
+            after: replayed.backup.to_string(),
+            replayed: format!("{found:?}"),
+            expected: format!("{expected:?}"),
+        }),
     }
 }
 

@@ -359,7 +359,9 @@ fn a_log_that_gives_a_different_state_is_detected() {
             .unwrap_err()
             .to_string();
         assert!(
-            reported.contains("the log after b-1 gives a different state"),
+            reported.contains("the log after b-1 gives a different state")
+                && reported.contains("may have diverged")
+                && !reported.contains("damaged"),
             "{reported}"
         );
     }

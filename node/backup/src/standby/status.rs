@@ -32,6 +32,7 @@ impl From<Error> for StandbyError {
             }
             Error::Missing { .. }
             | Error::Damaged { .. }
+            | Error::DifferentState { .. }
             | Error::Foreign { .. }
             | Error::Locked { .. } => StandbyBlocker::Unreadable,
             Error::Invalid { .. }

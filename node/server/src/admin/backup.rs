@@ -220,7 +220,7 @@ pub(super) fn status(error: Error) -> Status {
         Error::Forbidden { .. } => Status::permission_denied(text),
         Error::Missing { .. } => Status::not_found(text),
         Error::Taken { .. } => Status::already_exists(text),
-        Error::Damaged { .. } => Status::data_loss(text),
+        Error::Damaged { .. } | Error::DifferentState { .. } => Status::data_loss(text),
         Error::Newer { .. }
         | Error::Foreign { .. }
         | Error::Locked { .. }
