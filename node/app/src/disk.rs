@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
+use crate::apply_monitor::ApplyMonitor;
 use member::config::Config;
 use member::{Member, Phase};
 use service::metrics::Metrics;
@@ -40,8 +41,12 @@ pub struct Disk {
 
 /// An error is not a verdict on the disk, so a restart may succeed. A standalone member has no operator to report to,
 /// so it also fails if the disk is rejected.
-pub async fn open(member: &Arc<Member>, metrics: &Arc<Metrics>) -> anyhow::Result<Opened> {
-    match open_disk(member, metrics).await {
+pub async fn open(
+    member: &Arc<Member>,
+    metrics: &Arc<Metrics>,
+    apply_monitor: &Arc<ApplyMonitor>,
+) -> anyhow::Result<Opened> {
+    match open_disk(member, metrics, apply_monitor).await {
         Ok(disk) => Ok(Opened::Ready(Box::new(disk))),
         Err(error) if member.config.standalone => {
             Err(error).with_context(|| member.config.data_dir.display().to_string())
@@ -61,7 +66,11 @@ pub fn phase_of(error: StartError) -> anyhow::Result<Phase> {
     }
 }
 
-async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk, StartError> {
+async fn open_disk(
+    member: &Arc<Member>,
+    metrics: &Arc<Metrics>,
+    apply_monitor: &Arc<ApplyMonitor>,
+) -> Result<Disk, StartError> {
     let config = &member.config;
     let identity = &config.member;
     let volume = open_volume(member).await?;
@@ -100,6 +109,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
             "truncated a torn, unacknowledged frame at the end of the log after a power loss"
         );
     }
+    loaded.store.observe_apply(apply_monitor.clone());
     compact_if_full(&mut loaded.log, &loaded.store).await?;
     tracing::info!(base = ?loaded.base, "disk accepted");
     Ok(Disk {

@@ -10,6 +10,7 @@
 //!
 //! If the disk is rejected, the process stays up without Raft, so that the operator can query the reason.
 
+pub mod apply_monitor;
 pub mod args;
 mod background;
 pub mod disk;
@@ -20,6 +21,7 @@ pub mod restore_volume;
 pub mod rewrite;
 mod source_usage;
 pub mod standby;
+mod termination_log;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +35,7 @@ use host::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::apply_monitor::ApplyMonitor;
 use self::background::{
     access, capacity, disk_usage, fence, lagging_leader, lost_log, oidc_keys, reload, removal,
     stalled_leader,
@@ -76,12 +79,14 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     let member = Arc::new(Member::new(config, tls.clone()));
     let tokens_dir = member.config.tokens_dir.as_deref();
     let authenticator = Arc::new(Authenticator::new(tokens_dir, member.unknown_key.clone()));
+    let apply_monitor = ApplyMonitor::new(&member.config, &metrics);
     let serving = CancellationToken::new();
     let (peer_listener, mut ports) = Ports::open(
         &member,
         client_tls.clone(),
         &authenticator,
         &metrics,
+        &apply_monitor,
         &serving,
     )
     .await?;
@@ -95,6 +100,7 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
         peer_listener,
         &mut ports,
         &metrics,
+        &apply_monitor,
         &shutdown,
         &serving,
     )
@@ -115,6 +121,7 @@ async fn run_lifecycle(
     peer_listener: TcpListener,
     ports: &mut Ports,
     metrics: &Arc<Metrics>,
+    apply_monitor: &Arc<ApplyMonitor>,
     shutdown: &Shutdown,
     serving: &CancellationToken,
 ) -> anyhow::Result<()> {
@@ -127,7 +134,7 @@ async fn run_lifecycle(
         return Ok(());
     }
     let opened = tokio::select! {
-        opened = disk::open(member, metrics) => opened?,
+        opened = disk::open(member, metrics, apply_monitor) => opened?,
         () = shutdown.requested.cancelled() => return Ok(()),
     };
     let opened = match opened {
@@ -218,7 +225,12 @@ async fn run_lifecycle(
             .await
             .unwrap_or_else(|error| fatal("cannot initialize the cluster", error));
     }
-    let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), is_new_store));
+    let catch_up = tokio::spawn(catch_up(
+        member.clone(),
+        running.clone(),
+        apply_monitor.clone(),
+        is_new_store,
+    ));
     let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
@@ -309,7 +321,12 @@ fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
 
 /// Marks the member ready once it has applied everything that was committed when it started. A new store admits clients
 /// only then, so that no request is rejected for its feature level.
-async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool) {
+async fn catch_up(
+    member: Arc<Member>,
+    running: Arc<Running>,
+    apply_monitor: Arc<ApplyMonitor>,
+    is_new_store: bool,
+) {
     let mut watch = running.consensus.watch_server_metrics();
     let id = watch.current().id;
     while watch.current().membership_config.get_node(&id).is_none() {
@@ -319,6 +336,7 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
     }
     member.health.enter(Phase::Recovering);
     if running.consensus.recovered().await {
+        apply_monitor.end_replay();
         if is_new_store {
             running.wait_for_initial_level(&member.config).await;
             running.wait_for_initial_access(&member).await;

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::FutureExt;
 use futures::future::join_all;
 use host::net::TcpListener;
 use prometheus_client::metrics::counter::Counter;
 use taskstore_wire::v1::admin_server::AdminServer;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::apply_monitor::ApplyMonitor;
 use limits::{ADMIN_CONNECTIONS_MAX, HEALTH_CONNECTIONS_MAX};
 use member::Member;
 use member::config::Config;
@@ -49,6 +52,7 @@ impl Ports {
         client_tls: Option<Arc<ClientTls>>,
         authenticator: &Arc<Authenticator>,
         metrics: &Arc<Metrics>,
+        apply_monitor: &Arc<ApplyMonitor>,
         serving: &CancellationToken,
     ) -> anyhow::Result<(TcpListener, Ports)> {
         let config = &member.config;
@@ -71,7 +75,10 @@ impl Ports {
             grace: GRACE,
         };
         let (probed, refreshed) = (member.clone(), member.clone());
+        let apply_monitor = apply_monitor.clone();
         let health = Health {
+            runtime: Handle::current(),
+            applying: Arc::new(move || apply_monitor.clone().uses_cpu().boxed()),
             readiness: Arc::new(move || probed.readiness()),
             metrics: metrics.clone(),
             refresh: Arc::new(move |metrics: &Metrics| refreshed.set_gauges(metrics)),
@@ -142,9 +149,9 @@ impl Ports {
             ..plain(HEALTH_CONNECTIONS_MAX)
         };
         let others = vec![
-            tokio::spawn(serve_all(
+            tokio::spawn(serve_health(
                 health_listeners,
-                health::router(health).into(),
+                health,
                 health_settings,
                 serving.clone(),
             )),
@@ -211,6 +218,18 @@ async fn bind_all(config: &Config, port: u16, name: &str) -> anyhow::Result<Vec<
         }
     }
     Ok(bound)
+}
+
+async fn serve_health(
+    listeners: Vec<TcpListener>,
+    health: Health,
+    settings: Settings,
+    stop: CancellationToken,
+) {
+    let serve = |listeners| serve_all(listeners, health::router(health).into(), settings, stop);
+    if let Err(error) = host::dedicated::serve("health-port", listeners, serve).await {
+        tracing::error!(%error, "cannot serve the health port");
+    }
 }
 
 /// Serves one router at every address of a port.

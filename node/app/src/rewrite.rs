@@ -11,17 +11,24 @@
 //! With `--rewrite-any`, the former member is the one in the stamp, whatever its cluster and PVC. The operator uses it
 //! only for a volume that the user has named.
 //!
+//! With `--stop-before`, that entry and all later ones are dropped.
+//!
 //! The rewrite is safe to interrupt and repeat: until the switch, the former member can still start. On a full disk, it
 //! deletes everything that can be rebuilt, and exits if that is not enough.
+
+mod stop_before;
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
+use self::stop_before::decide_before;
 use super::disk::{self, stamped};
 use super::inspect;
+use super::termination_log::TerminationLog;
 use member::{Member, Phase};
+use settings::entry_name::EntryName;
 use storage::background::blocking;
-use storage::identity::{Identity, Stamp, StoreDir, Volume};
+use storage::identity::{Identity, Lineage, Stamp, StoreDir, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::log::{LogHooks, end_process};
 use storage::log_store::LogOptions;
@@ -59,7 +66,8 @@ async fn rewrite_and_inspect(
             Some(before) => (home.stamp(), before.clone()),
             None => any_former(home.stamp(), &after)?,
         };
-        let former = FormerMember::read(&home, stamp, &before).await?;
+        let stop_before = member.config.stop_before.as_ref();
+        let former = FormerMember::read(&home, stamp, &before, stop_before).await?;
         let base = former.snapshot();
         match former.rewrite_for(member, volume).await {
             Err(StartError::Io(full)) if storage::files::is_full(&full) => {
@@ -105,7 +113,7 @@ fn empty_log() -> StartError {
 /// The volume as the former member would start on it.
 struct FormerMember {
     home: StoreDir,
-    incarnation: u16,
+    lineage: Lineage,
     read: LogRead<ReadOnlyDisk>,
     scanned: Vec<ScannedSnapshot>,
     decision: Decision,
@@ -116,6 +124,7 @@ impl FormerMember {
         home: &StoreDir,
         stamp: Stamp,
         before: &Identity,
+        stop_before: Option<&EntryName>,
     ) -> Result<FormerMember, StartError> {
         if let Some(difference) = stamp.identity.difference(before) {
             return Err(StartError::Damaged(difference));
@@ -129,12 +138,19 @@ impl FormerMember {
         if log.range.last.is_none() && scanned.is_empty() {
             return Err(empty_log());
         }
+        let decide = |found| decide(&stamp, before, Ok(log), found);
+        let decision = match stop_before {
+            None => decide(found),
+            Some(entry) => {
+                decide_before(entry, before, found, decide).map_err(|it| it.of(entry))?
+            }
+        };
         Ok(FormerMember {
             home: home.clone(),
-            incarnation: before.incarnation,
+            lineage: before.lineage(),
             read,
             scanned,
-            decision: decide(&stamp, before, Ok(log), found),
+            decision,
         })
     }
 
@@ -149,7 +165,13 @@ impl FormerMember {
         let (options, hooks) = (LogOptions::default(), LogHooks::only_fatal(end_process()));
         let snapshot = self.snapshot();
         let started = begin_log(self.read, self.decision, options, hooks).await?;
-        let replayed = replay(snapshot, started.log, self.incarnation, bounds()).await;
+        let (incarnation, logged) = (self.lineage.incarnation, started.log.last());
+        let end = member.config.stop_before.as_ref().map(|entry| entry.index);
+        let path = member.config.termination_log.as_deref();
+        let termination_log = TerminationLog::open(path, self.lineage);
+        let applying = |index| termination_log.name(index);
+        let replayed = replay(snapshot, started.log, incarnation, bounds(), end, applying).await;
+        termination_log.clear();
         let replayed =
             replayed.map_err(|error| classify_read_error("reading the former state", error))?;
         let (mut rescued, payloads) = replayed.ok_or_else(empty_log)?;
@@ -158,6 +180,13 @@ impl FormerMember {
             hash = %format_args!("{:032x}", rescued.state.hash()),
             "loaded the former member's state"
         );
+        if let Some(logged) = logged.filter(|logged| logged.index > rescued.last.index) {
+            tracing::warn!(
+                first = rescued.last.index + 1,
+                last = logged.index,
+                "dropping log entries as requested; any acknowledged writes in them are lost"
+            );
+        }
         if member.config.rewrite_any {
             rescued.state.reset_takeover();
             rescued.state.reset_successor_records();

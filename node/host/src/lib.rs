@@ -3,6 +3,7 @@
 //! Normally these are the real ones, at no cost. With the feature `simulation` they are those of the deterministic
 //! simulator in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
 
+pub mod dedicated;
 #[cfg(unix)]
 pub mod os;
 pub mod socket;

@@ -12,6 +12,7 @@ use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
+use settings::entry_name::EntryName;
 use state::model::{AccessRow, Level, Namespaces, Quotas};
 use storage::identity::Identity;
 use storage::types::{MemberId, MemberName};
@@ -95,6 +96,8 @@ pub struct Config {
     pub rewrite_from: Option<MemberId>,
     /// Like `rewrite_from`, whichever member, cluster and PVC the volume belonged to.
     pub rewrite_any: bool,
+    /// The rewrite drops this entry and all later ones.
+    pub stop_before: Option<EntryName>,
     /// Where the rewritten store looks for a successor, if it allows takeover from its start.
     pub allow_takeover: Option<v1::BackupDestination>,
     /// The restore that fills a blank volume, for the only voter of a later incarnation. The member then
@@ -110,6 +113,8 @@ pub struct Config {
     pub former_takeover: Option<Target>,
     /// How long the member keeps serving clients after SIGTERM.
     pub shutdown_delay_ms: u64,
+    /// The file that names the entry being replayed, if it exists.
+    pub termination_log: Option<PathBuf>,
 }
 
 impl Config {
@@ -137,6 +142,7 @@ impl Config {
             inspect: false,
             rewrite_from: None,
             rewrite_any: false,
+            stop_before: None,
             allow_takeover: None,
             restore: None,
             standalone: false,
@@ -144,6 +150,7 @@ impl Config {
             standalone_takeover: None,
             former_takeover: None,
             shutdown_delay_ms: 0,
+            termination_log: None,
         }
     }
 

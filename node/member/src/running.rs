@@ -21,7 +21,7 @@ use state::State;
 use state::commands::{Command, Outcome, ReserveMembers};
 use storage::identity::StoreDir;
 use storage::log_store::LogStore;
-use storage::shared_state::SharedState;
+use storage::shared_state::{SharedState, StateHash};
 use storage::types::{LogId, MemberId};
 
 /// Commit timeout for admin requests.
@@ -220,6 +220,8 @@ impl Running {
         let (applied, (tables, feature_level)) = self.state.read_at(of_state);
         // The hash reads every queue, so it must not block apply.
         let state_hash = format!("{:032x}", tables.hash());
+        let recent_hashes = self.state.recent_hashes().into_iter().map(hash_message);
+        let recent_hashes = recent_hashes.collect();
         let last = self.log.last();
         let index = |log_id: &Option<LogId>| log_id.as_ref().map_or(0, |id| id.index());
         let heard = *self.heard_leader.borrow();
@@ -243,8 +245,13 @@ impl Running {
             peers,
             catching_up,
             state_hash,
-            recent_hashes: Vec::new(),
+            recent_hashes,
             feature_level: feature_level.0,
         }
     }
+}
+
+fn hash_message(StateHash { index, hash }: StateHash) -> v1::StateHash {
+    let hash = format!("{hash:032x}");
+    v1::StateHash { index, hash }
 }

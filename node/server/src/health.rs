@@ -1,17 +1,27 @@
 //! The health port: plain HTTP with `/live` and `/ready` for probes, and `/metrics` for Prometheus.
+//!
+//! The port has its own thread, because one long entry can block the member's runtime. Each response still needs that
+//! runtime, except that `/live` spares a member whose apply uses CPU: a restart would only repeat the work.
 
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
 
 use member::Readiness;
 use service::metrics::Metrics;
 
 #[derive(Clone)]
 pub struct Health {
+    /// The member's runtime.
+    pub runtime: Handle,
+    /// Waits until apply has used CPU since the call.
+    pub applying: Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
     pub readiness: Arc<dyn Fn() -> Readiness + Send + Sync>,
     pub metrics: Arc<Metrics>,
     /// Updates the gauges before each scrape.
@@ -20,24 +30,48 @@ pub struct Health {
 
 pub fn router(health: Health) -> axum::Router {
     axum::Router::new()
-        .route("/live", get(|| async { "ok\n" }))
+        .route("/live", get(live))
         .route("/ready", get(ready))
         .route("/metrics", get(metrics))
         .with_state(health)
 }
 
-async fn ready(State(health): State<Health>) -> (StatusCode, String) {
-    match (health.readiness)() {
-        Readiness::Ready => (StatusCode::OK, "ready\n".to_owned()),
-        Readiness::NotReady(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+async fn live(State(health): State<Health>) -> Response {
+    tokio::select! {
+        biased;
+        response = respond_on(&health.runtime, async { "ok\n" }) => response,
+        () = (health.applying)() => "applying\n".into_response(),
     }
 }
 
-async fn metrics(State(health): State<Health>) -> impl IntoResponse {
-    let (refresh, metrics) = (health.refresh, health.metrics.clone());
-    // Scanning many queues would block this runtime thread.
-    let _ = host::thread::spawn_blocking(move || refresh(&metrics)).await;
-    let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let text = health.metrics.text();
-    ([(header::CONTENT_TYPE, content_type)], text)
+async fn ready(State(health): State<Health>) -> Response {
+    let readiness = health.readiness;
+    let response = async move {
+        match readiness() {
+            Readiness::Ready => (StatusCode::OK, "ready\n".to_owned()),
+            Readiness::NotReady(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+        }
+    };
+    respond_on(&health.runtime, response).await
+}
+
+async fn metrics(State(health): State<Health>) -> Response {
+    let (refresh, metrics) = (health.refresh, health.metrics);
+    let response = async move {
+        let refreshed = metrics.clone();
+        // Scanning many queues would block this runtime thread.
+        let _ = host::thread::spawn_blocking(move || refresh(&refreshed)).await;
+        let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+        ([(header::CONTENT_TYPE, content_type)], metrics.text())
+    };
+    respond_on(&health.runtime, response).await
+}
+
+async fn respond_on(
+    runtime: &Handle,
+    response: impl Future<Output: IntoResponse + Send + 'static> + Send + 'static,
+) -> Response {
+    let response = AbortOnDropHandle::new(runtime.spawn(response)).await;
+    let response = response.map_err(|_| StatusCode::SERVICE_UNAVAILABLE);
+    response.into_response()
 }

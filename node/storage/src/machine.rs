@@ -21,7 +21,7 @@ use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use super::files::corrupt;
 use super::log::disk::Disk;
 use super::log_store::LogStore;
-use super::shared_state::{SharedState, decode};
+use super::shared_state::{DecodedEntry, SharedState, decode};
 use super::snapshot::SnapshotHandle;
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 use limits::APPEND_BYTES_MAX;
@@ -99,7 +99,10 @@ impl Machine {
                 if let EntryPayload::Normal(data) = &entry.payload {
                     bytes += data.0.len();
                 }
-                steps.push(decode(entry)?);
+                steps.push(DecodedEntry {
+                    is_awaited: responder.is_some(),
+                    ..decode(entry)?
+                });
                 responders.push(responder);
                 if steps.len() < ENTRIES_PER_LOCK && bytes < BYTES_PER_LOCK {
                     next = entries.next().now_or_never().flatten();

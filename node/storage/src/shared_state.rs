@@ -5,17 +5,20 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use openraft::alias::SnapshotMetaOf;
 use openraft::storage::SnapshotMeta;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 mod applied;
 mod decode;
 mod install;
+mod observer;
 mod payloads;
 mod receive_delta;
+mod recent_hashes;
 mod repair;
 mod snapshots;
 mod spilling;
@@ -27,7 +30,10 @@ mod touched;
 
 pub use self::applied::AppliedState;
 pub(crate) use self::decode::{decode, payloads_of};
+pub use self::observer::ApplyObserver;
 pub use self::receive_delta::DeltaReceiver;
+pub use self::recent_hashes::StateHash;
+use self::recent_hashes::{RecentHashes, interval_of};
 pub use self::touched::Touched;
 use super::codec::{self, get_stored_membership};
 use super::files::corrupt;
@@ -36,7 +42,7 @@ use super::log::FatalHook;
 use super::snapshot::{Header, Position, Snapshots, Staged};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
-use crate::background::{Worker, lower_priority};
+use crate::background::{OnPanic, Worker, lower_priority};
 use state::commands::{Deadlines, Outcome};
 use state::model::{AccessRow, Level, Limits, Name, TakeoverSummary};
 use state::{State, commands};
@@ -70,6 +76,8 @@ struct Shared {
     touched: watch::Sender<Touched>,
     /// The directory whose stamp gets a new feature level before any data of that level is written.
     store_dir: OnceLock<StoreDir>,
+    recent_hashes: Mutex<RecentHashes>,
+    observer: OnceLock<Arc<dyn ApplyObserver>>,
 }
 
 /// The last applied entry, and the times at which the leader should propose a tick.
@@ -82,6 +90,9 @@ pub struct Progress {
 pub struct DecodedEntry {
     pub log_id: LogId,
     pub content: Decoded,
+    /// Whether a caller waits for the outcomes. Otherwise each is dropped at once, because they can be far larger than
+    /// the entry.
+    pub is_awaited: bool,
 }
 
 pub enum Decoded {
@@ -125,6 +136,8 @@ impl SharedState {
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),
                 store_dir: OnceLock::new(),
+                recent_hashes: Mutex::default(),
+                observer: OnceLock::new(),
             }),
         }))
     }
@@ -133,6 +146,11 @@ impl SharedState {
     /// that this build does not know, so that the next start can report them.
     pub fn stamp_feature_level_in(&self, store_dir: StoreDir) {
         let _ = self.shared.store_dir.set(store_dir);
+    }
+
+    /// Only the first observer is kept.
+    pub fn observe_apply(&self, observer: Arc<dyn ApplyObserver>) {
+        let _ = self.shared.observer.set(observer);
     }
 
     /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
@@ -185,11 +203,25 @@ impl SharedState {
             }
         }
         let incarnation = shared.snapshots.identity().incarnation;
+        let observer = shared.observer.get();
+        let mut to_hash = Vec::new();
         let mut data = shared.data_mut();
-        let outcomes = steps
-            .into_iter()
-            .map(|step| data.step(incarnation, step))
-            .collect::<io::Result<Vec<_>>>()?;
+        // The state may be half changed, and the process would otherwise stay up without ever applying again.
+        let _exit = OnPanic(|| (shared.fatal)("apply", &io::Error::other("it panicked")));
+        let outcomes = steps.into_iter().map(|step| {
+            let (index, interval) = (step.log_id.index, interval_of(&data.state));
+            let began = Instant::now();
+            observer.inspect(|it| it.applying(index));
+            let outcomes = data.step(incarnation, step)?;
+            observer.inspect(|it| it.applied(began.elapsed()));
+            if interval_of(&data.state) != interval {
+                to_hash.push((index, data.state.tables().clone()));
+            }
+            Ok(outcomes)
+        });
+        let outcomes = outcomes.collect::<io::Result<Vec<_>>>();
+        observer.inspect(|it| it.idle());
+        let outcomes = outcomes?;
         let gained = data.state.take_ready_queues();
         let touched = Touched::take(&mut data.state);
         let progress = data.progress();
@@ -201,6 +233,11 @@ impl SharedState {
         shared.touch(touched);
         if !gained.is_empty() {
             shared.gained.send_modify(|all| all.extend(gained));
+        }
+        // The hash reads every queue, so it must not block readers.
+        for (index, tables) in to_hash {
+            let hash = tables.hash();
+            shared.recent_hashes().push(StateHash { index, hash });
         }
         Ok(outcomes)
     }
@@ -232,6 +269,10 @@ impl Shared {
     fn publish_takeover(&self, takeover: TakeoverSummary) {
         self.takeover
             .send_if_modified(|before| std::mem::replace(before, takeover) != takeover);
+    }
+
+    fn recent_hashes(&self) -> MutexGuard<'_, RecentHashes> {
+        self.recent_hashes.lock().expect("no holder panics")
     }
 
     fn data(&self) -> RwLockReadGuard<'_, AppliedState> {

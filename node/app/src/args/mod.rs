@@ -12,6 +12,7 @@ use limits::LOG_BUDGET_BYTES;
 use member::config::Config;
 use member::target::Target;
 use raft::config::Timings;
+use settings::entry_name::EntryName;
 use state::model::Level;
 use storage::identity::Identity;
 use storage::types::MemberId;
@@ -19,6 +20,7 @@ use taskstore_wire::ports::Ports;
 
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("new_incarnation").args(["rewrite_from", "rewrite_any", "restore"]).multiple(true))]
+#[command(group = ArgGroup::new("rewrite").args(["rewrite_from", "rewrite_any"]))]
 pub struct MemberArgs {
     /// Directory of the member's volume.
     #[arg(long)]
@@ -59,6 +61,14 @@ pub struct MemberArgs {
     /// for example from a volume snapshot.
     #[arg(long, conflicts_with_all = ["inspect", "rewrite_from"])]
     pub rewrite_any: bool,
+    /// Make the rewrite drop this log entry and all later ones, even if they were acknowledged. Use it for an entry that
+    /// crashes every member.
+    #[arg(
+        long,
+        value_name = "CLUSTER_ID/INCARNATION/INDEX",
+        requires = "rewrite"
+    )]
+    pub stop_before: Option<EntryName>,
     /// Restore the blank volume from the bucket and target in this JSON object and become the only voter, then report
     /// like --inspect. Safe to repeat after an interruption.
     #[arg(long, value_name = "JSON", conflicts_with_all = ["inspect", "rewrite_from", "rewrite_any"])]
@@ -88,6 +98,9 @@ pub struct MemberArgs {
     /// SIGTERM ends the delay.
     #[arg(long, default_value_t = 0)]
     pub shutdown_delay_ms: u64,
+    /// File that names the log entry being replayed, in case it crashes the member. Written only if it exists.
+    #[arg(long, default_value = "/dev/termination-log")]
+    pub termination_log: PathBuf,
     #[command(flatten)]
     pub memory: memory::MemoryLimit,
     #[command(flatten)]
@@ -150,6 +163,8 @@ pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     config.inspect = args.inspect;
     config.rewrite_from = args.rewrite_from.map(MemberId);
     config.rewrite_any = args.rewrite_any;
+    config.stop_before = args.stop_before;
+    config.termination_log = Some(args.termination_log);
     let dir = config.backup_credentials_dir.as_deref();
     let request = args.restore.map(|request| request.validate(dir));
     config.restore = request.transpose()?;

@@ -10,6 +10,7 @@ use openraft::type_config::TypeConfigExt;
 
 use super::expected::{Expected, VolumeState};
 use super::history::{self, History, MEMBER};
+use app::apply_monitor::ApplyMonitor;
 use app::disk::{self, Disk, Opened};
 use member::config::Config;
 use member::{Member, Phase};
@@ -87,7 +88,8 @@ impl Rig {
     /// Opens the disk. An error means that the member rejects its disk, `None` that the member was removed.
     async fn open(&self, config: Config) -> Result<Option<Box<Disk>>, String> {
         let member = self.member(config);
-        match disk::open(&member, &self.metrics).await {
+        let apply_monitor = ApplyMonitor::new(&member.config, &self.metrics);
+        match disk::open(&member, &self.metrics, &apply_monitor).await {
             Ok(Opened::Ready(disk)) => Ok(Some(disk)),
             Ok(Opened::Idle(Phase::Removed)) => Ok(None),
             Ok(Opened::Idle(phase)) => Err(format!("{phase:?}")),

@@ -42,6 +42,20 @@ pub fn lower_thread_priority(niceness: i32) -> io::Result<()> {
     Ok(process::nice(niceness).map(drop)?)
 }
 
+/// The kernel's id of the calling thread, which is never 0.
+pub fn thread_id() -> u32 {
+    thread_local!(static ID: Pid = rustix::thread::gettid());
+    ID.with(|id| id.as_raw_pid().unsigned_abs())
+}
+
+/// The CPU time of a thread of this process, in clock ticks.
+pub fn thread_cpu_ticks(id: u32) -> Option<u64> {
+    let stat = read_proc(&format!("self/task/{id}/stat")).ok()?;
+    let (_, fields) = stat.rsplit_once(')')?;
+    let user_and_system = fields.split_whitespace().skip(11).take(2);
+    user_and_system.map(|it| it.parse::<u64>().ok()).sum()
+}
+
 pub fn disable_huge_pages() -> io::Result<()> {
     Ok(rustix::thread::disable_transparent_huge_pages(true)?)
 }

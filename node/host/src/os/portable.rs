@@ -49,6 +49,14 @@ pub fn lower_thread_priority(_: i32) -> io::Result<()> {
     Ok(())
 }
 
+pub fn thread_id() -> u32 {
+    1
+}
+
+pub fn thread_cpu_ticks(_: u32) -> Option<u64> {
+    None
+}
+
 pub fn disable_huge_pages() -> io::Result<()> {
     Ok(())
 }

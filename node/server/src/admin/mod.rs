@@ -369,6 +369,7 @@ fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
         raft.committed_index = 0;
         raft.applied_index = 0;
         raft.state_hash.clear();
+        raft.recent_hashes.clear();
         raft.snapshot_index = 0;
         for catch_up in &mut raft.catching_up {
             (catch_up.bytes_done, catch_up.lag_ms) = (0, 0);

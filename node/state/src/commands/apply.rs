@@ -23,6 +23,19 @@ impl State {
         entry: Entry,
         effects: &mut Vec<PayloadEffect>,
     ) -> Result<Vec<Outcome>, FatalError> {
+        let mut outcomes = Vec::with_capacity(entry.commands.len());
+        self.apply_with(at, entry, effects, &mut |outcome| outcomes.push(outcome))?;
+        Ok(outcomes)
+    }
+
+    /// Like `apply`, but passes on each outcome before the next command runs, so that they need not pile up.
+    pub fn apply_with(
+        &mut self,
+        at: LogPosition,
+        entry: Entry,
+        effects: &mut Vec<PayloadEffect>,
+        on_outcome: &mut dyn FnMut(Outcome),
+    ) -> Result<(), FatalError> {
         let known = self.limits.feature_level_max;
         if let Some(level) = entry.feature_level().filter(|level| *level > known) {
             return Err(FatalError::UnknownLevel { level, known });
@@ -32,7 +45,8 @@ impl State {
                 true => self.execute(command, None),
                 false => Outcome::Sealed,
             };
-            return Ok(entry.commands.into_iter().map(execute).collect());
+            entry.commands.into_iter().map(execute).for_each(on_outcome);
+            return Ok(());
         }
         std::mem::swap(&mut self.effects, effects);
         self.new_token = at.token();
@@ -41,10 +55,9 @@ impl State {
         self.advance(LeaseTime(entry.lease_time_ms), WallTime(entry.wall_time_ms));
         let mut expirations_left = self.limits.tick_items_max;
         self.expire_tasks(&mut expirations_left);
-        let mut outcomes = Vec::with_capacity(entry.commands.len());
         for command in entry.commands {
             self.next_revision(at);
-            outcomes.push(match self.ownership() {
+            on_outcome(match self.ownership() {
                 Some(row) if command.check_owner(row).is_err() => Outcome::Sealed,
                 _ => self.execute(command, None),
             });
@@ -55,7 +68,7 @@ impl State {
         self.seal_if_drained(at);
         self.new_token = Token::default();
         std::mem::swap(&mut self.effects, effects);
-        Ok(outcomes)
+        Ok(())
     }
 
     /// Executes a command. With a caller, it first checks the permissions that only the state can resolve.

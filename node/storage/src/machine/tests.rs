@@ -12,6 +12,7 @@ use crate::log::disk::SystemDisk;
 use crate::log::recovery::recover;
 use crate::log::{Geometry, LogHooks, end_process, segment};
 use crate::log_store::LogOptions;
+use crate::shared_state::StateHash;
 use crate::snapshot::{installing, list};
 use crate::types::{EntryBytes, MemberId, MemberName, Membership};
 use crate::version::feature_level_known;
@@ -41,8 +42,12 @@ fn entry(index: u64, payload: EntryPayload<EntryBytes, Membership>) -> Entry {
 }
 
 fn commands(index: u64, commands: Vec<Command>) -> Entry {
+    commands_at(index, 0, commands)
+}
+
+fn commands_at(index: u64, lease_time_ms: u64, commands: Vec<Command>) -> Entry {
     let content = commands::Entry {
-        lease_time_ms: 0,
+        lease_time_ms,
         wall_time_ms: START_MS,
         commands,
     };
@@ -398,20 +403,76 @@ async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
 }
 
 #[tokio::test]
-async fn each_command_has_one_outcome_in_order() {
+async fn each_command_has_one_outcome_in_order_if_a_caller_waits() {
     let dir = tempfile::tempdir().expect("a directory");
     let (_machine, store) = open(dir.path(), None);
-    let step = decode(commands(
-        1,
-        vec![Command::Tick, Command::Claim(claim_of(&["q"], "c", 1))],
-    ))
-    .expect("decoded");
-    let blank = decode(entry(2, EntryPayload::Blank)).expect("decoded");
-    let outcomes = store.apply(vec![step, blank]).expect("applied");
+    let both = || vec![Command::Tick, Command::Claim(claim_of(&["q"], "c", 1))];
+    let steps = [
+        (commands(1, both()), true),
+        (entry(2, EntryPayload::Blank), true),
+        (commands(3, both()), false),
+    ];
+    let steps = steps.map(|(entry, is_awaited)| DecodedEntry {
+        is_awaited,
+        ..decode(entry).expect("decoded")
+    });
     assert_eq!(
-        outcomes,
-        [vec![Outcome::Done, Outcome::Claimed(vec![])], vec![]]
+        store.apply(steps.into()).expect("applied"),
+        [
+            vec![Outcome::Done, Outcome::Claimed(vec![])],
+            vec![],
+            vec![]
+        ]
     );
+}
+
+#[tokio::test]
+async fn members_hash_the_same_entries_however_they_got_there() {
+    // Every third entry begins a minute.
+    let entries = |indexes: Range<u64>| {
+        let tick = |index| commands_at(index, index * 20_000, vec![Command::Tick]);
+        Vec::from_iter(indexes.map(tick))
+    };
+    let dirs = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
+    let (mut leader, leader_store) = open(dirs[0].path(), None);
+    let (mut expected, mut snapshot) = (Vec::new(), None);
+    for index in 1..62 {
+        apply(&mut leader, entries(index..index + 1))
+            .await
+            .expect("applied");
+        if index % 3 == 0 {
+            let hash = leader_store.read(State::hash);
+            expected.push(StateHash { index, hash });
+        }
+        if index == 49 {
+            let taken = leader_store.take_snapshot(|_| std::future::ready(Ok(())));
+            snapshot = taken.await.expect("taken");
+        }
+    }
+    assert_eq!(leader_store.recent_hashes(), expected[4..]);
+
+    let (mut at_once, store) = open(dirs[1].path(), None);
+    apply(&mut at_once, entries(1..62)).await.expect("applied");
+    assert_eq!(store.recent_hashes(), expected[4..]);
+
+    let (mut lagging, store) = open(dirs[2].path(), None);
+    apply(&mut lagging, entries(1..5)).await.expect("applied");
+    let snapshot = with_meta(snapshot.expect("a snapshot")).expect("its metadata");
+    let installed = lagging.install_snapshot(&snapshot.meta, snapshot.snapshot);
+    installed.await.expect("installed");
+    apply(&mut lagging, entries(50..62)).await.expect("applied");
+    assert_eq!(
+        store.recent_hashes(),
+        [&expected[..1], &expected[16..]].concat()
+    );
+
+    let newest = list(store.snapshots().dir()).expect("listed").remove(0);
+    drop((lagging, store));
+    let (mut restarted, store) = open(dirs[2].path(), Some(&newest.path));
+    apply(&mut restarted, entries(50..62))
+        .await
+        .expect("applied");
+    assert_eq!(store.recent_hashes(), expected[16..]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -87,20 +87,25 @@ impl Replay {
     }
 }
 
-/// Applies the whole log to the snapshot's state. Returns `None` if there is no entry to recover.
+/// Applies the log to the snapshot's state, and calls `applying` before each entry. The snapshot must precede the entry
+/// `stop_before`, which is dropped with all later ones. Returns `None` if there is no entry to recover.
 pub async fn replay<D: Disk>(
     snapshot: Option<SnapshotHandle>,
     mut log: LogStore<D>,
     incarnation: u16,
     limits: Limits,
+    stop_before: Option<u64>,
+    applying: impl Fn(u64),
 ) -> io::Result<Option<(RecoveredState, Payloads)>> {
     let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, limits));
     let mut replay = begun.await?;
     let mut reader = log.clone();
-    let entries = reader.entries_stream(replay.next_index()..u64::MAX).await;
+    let end = stop_before.unwrap_or(u64::MAX);
+    let entries = reader.entries_stream(replay.next_index()..end).await;
     let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_PER_CHUNK));
     while let Some(piece) = pieces.try_next().await.map_err(|broken| broken.1)? {
         for entry in piece {
+            applying(entry.log_id.index);
             replay.apply(entry)?;
         }
     }
@@ -110,10 +115,11 @@ pub async fn replay<D: Disk>(
         host::thread::block_on(own.entries(index..u64::MAX, APPEND_BYTES_MAX))
     };
     let (state, applied, payloads) = replay.finish(Box::new(again));
-    let Some(last) = applied.max(log.get_log_state().await?.last_log_id) else {
+    let logged = log.get_log_state().await?.last_log_id;
+    let Some(last) = applied.max(logged.filter(|logged| logged.index < end)) else {
         return Ok(None);
     };
     let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
-    let term = voted.max(last.leader_id.term);
+    let term = voted.max(logged.map_or(last, |it| it.max(last)).leader_id.term);
     Ok(Some((RecoveredState { state, last, term }, payloads)))
 }

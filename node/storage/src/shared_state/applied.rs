@@ -44,6 +44,7 @@ impl AppliedState {
         })
     }
 
+    /// Returns no outcomes unless they are awaited.
     pub fn step(&mut self, incarnation: u16, step: DecodedEntry) -> io::Result<Vec<Outcome>> {
         let mut outcomes = Vec::new();
         match step.content {
@@ -61,12 +62,16 @@ impl AppliedState {
                     .note_members(membership.nodes().map(|(id, _)| id.0));
                 self.membership = StoredMembership::new(Some(step.log_id), membership);
             }
-            Decoded::Commands(entry) => {
+            Decoded::Commands(mut entry) => {
+                crate::faults::trigger(&self.state, &mut entry);
                 let at = LogPosition::new(incarnation, step.log_id.index());
                 let mut effects = Vec::new();
-                outcomes = self
-                    .state
-                    .apply(at, entry, &mut effects)
+                if step.is_awaited {
+                    outcomes.reserve_exact(entry.commands.len());
+                }
+                let mut keep = |outcome| outcomes.extend(step.is_awaited.then_some(outcome));
+                self.state
+                    .apply_with(at, entry, &mut effects, &mut keep)
                     .map_err(io::Error::other)?;
                 self.payloads.note(effects);
             }

@@ -31,6 +31,7 @@ pub(crate) fn decode(entry: Entry) -> io::Result<DecodedEntry> {
     Ok(DecodedEntry {
         log_id: entry.log_id,
         content,
+        is_awaited: false,
     })
 }
 

@@ -90,6 +90,7 @@ impl Member {
                 wall_time_ms: START_MS,
                 commands,
             }),
+            is_awaited: false,
         };
         self.store.apply(vec![step]).expect("applied");
         self.store.spill().await.expect("moved");

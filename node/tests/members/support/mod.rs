@@ -2,6 +2,7 @@
 
 mod cli;
 mod cluster;
+mod hashes;
 mod load;
 mod requests;
 mod standby;
@@ -12,6 +13,7 @@ use ::cluster::Bucket;
 
 pub use self::cli::*;
 pub use self::cluster::*;
+pub use self::hashes::*;
 pub use self::load::*;
 pub use self::requests::*;
 pub use self::standby::*;
@@ -19,6 +21,8 @@ pub use self::standby::*;
 pub const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
 /// A binary that simulates the next version.
 pub const NEXT_VERSION: &str = env!("CARGO_BIN_EXE_taskstore-next-version");
+/// A binary with bugs that tasks of certain kinds trigger.
+pub const FAULTY: &str = env!("CARGO_BIN_EXE_taskstore-faulty");
 /// The limit for every wait. It is generous, because the machine may be busy with other work.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -26,6 +26,13 @@ pub fn create_in(namespace: &str, id: &str) -> v1::CreateRequest {
     }
 }
 
+/// Triggers a bug of the faulty binary. The task's id is `planted`.
+pub fn plant(fault: &str) -> v1::CreateRequest {
+    let mut request = create("planted");
+    request.task.as_mut().unwrap().kind = format!("plant-{fault}");
+    request
+}
+
 pub fn get(id: &str) -> v1::GetRequest {
     v1::GetRequest {
         namespace: "shop".into(),

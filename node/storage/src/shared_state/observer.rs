@@ -1,0 +1,13 @@
+//! Reports the progress of apply to what must know it while the state is locked, or after a crash.
+
+use std::time::Duration;
+
+/// Is called on the applying thread, under the state's lock.
+pub trait ApplyObserver: Send + Sync {
+    /// Before each entry.
+    fn applying(&self, index: u64);
+    /// After each entry.
+    fn applied(&self, took: Duration);
+    /// After the last entry under one lock, unless an entry has panicked.
+    fn idle(&self);
+}
