@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use settings::entry_name::EntryName;
 
 use crate::access::Access;
 use crate::autoscaling::Autoscaling;
@@ -586,6 +587,20 @@ pub struct Recovery {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7), inner(length(min = 1, max = 253)))]
     pub from_claims: Vec<String>,
+
+    /// Name of a log entry that crashes the members, from `status.replayCrash.entry`. The recovery from `fromClaims`
+    /// drops this entry and all later ones, which loses their writes. Optional. Mutable, but ignored once the recovered
+    /// store has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub stop_before: Option<String>,
+}
+
+impl Recovery {
+    /// Returns the entry in `stopBefore`. Validation rejects a name that cannot be parsed.
+    pub fn stop_entry(&self) -> Option<EntryName> {
+        self.stop_before.as_ref()?.parse().ok()
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -44,6 +44,8 @@ string_enum! {
         Ready,
         /// A quorum of voters is alive and has a leader.
         Quorate,
+        /// Members have different states at the same log index. It blocks nothing. Present only while `True`.
+        Diverged,
         /// The operator is making a change, or waiting to make one.
         Progressing,
         /// The cluster has less redundancy than requested, or needs manual intervention.
@@ -195,6 +197,10 @@ string_enum! {
         AdoptionBlocked,
         /// The PVCs were recreated, for example by Velero, so the members cannot restart. Use `recovery.fromClaims`.
         VolumesRecreated,
+        /// There is no leader, and members keep crashing on the log entry in `status.replayCrash`.
+        ReplayCrashes,
+        /// The recovery cannot stop before the entry in `recovery.stopBefore`. The volumes are unchanged.
+        StopBeforeRejected,
         /// The data would not fit the lowered memory limit, so the rolling update waits.
         MemoryLimitTooLow,
         /// An object with a name that the operator needs has another owner.
@@ -203,6 +209,10 @@ string_enum! {
         UnknownMember,
         /// A setting is only partly supported by the nodes' Kubernetes version. This blocks nothing.
         KubernetesTooOld,
+
+        // Diverged.
+        /// Two comparisons in a row found different state hashes. See `status.divergence`.
+        StatesDiffer,
 
         // Degraded.
         /// All voters are alive and caught up.
@@ -431,7 +441,7 @@ impl ConditionType {
             Ready | Quorate | MembershipStable | TLSReady | AccessReady | QuotasReady
             | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => true,
             Progressing | Degraded | Paused | ScalingLimited | Unprotected | BackupConflict
-            | FeatureLevelHeld | Reconciling | Stalled => false,
+            | Diverged | FeatureLevelHeld | Reconciling | Stalled => false,
         }
     }
 }
@@ -447,7 +457,7 @@ impl Reason {
             | RestoreRefused | PredecessorAmbiguous | PredecessorUnusable | PredecessorAlive
             | Superseded | LogUnreadable | AnotherSuccessor | AppNotReady | NothingToReplaceFrom
             | WaitingForAcknowledgement | MemberTooOld | VolumeRetired | VolumeGrowthRefused
-            | OperationOverdue | ImageUnavailable | ItemsRejected => true,
+            | OperationOverdue | ImageUnavailable | ItemsRejected | ReplayCrashes | StopBeforeRejected => true,
             Serving | NotInitialized | NoLeader | MembersNotReady | Deleting | Hibernated | QuorumAlive
             | QuorumLost | NotObserved | Settled | Bootstrapping | Adopting | ScalingOut | ScalingIn
             | Replacing | Hibernating | RollingOut | Recovering | Restoring | Resizing | Healing
@@ -470,7 +480,7 @@ impl Reason {
             | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
             | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped
-            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled => false,
+            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled | StatesDiffer => false,
         }
     }
 }

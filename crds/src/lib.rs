@@ -22,6 +22,7 @@ pub mod catch_up;
 pub mod cluster;
 pub mod conditions;
 pub mod destination;
+pub mod divergence;
 pub mod duration;
 pub mod env;
 pub mod job;

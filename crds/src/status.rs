@@ -14,6 +14,7 @@ use crate::autoscaling::AutoscalingStatus;
 use crate::capacity::CapacityStatus;
 use crate::catch_up::CatchUp;
 use crate::destination::Lineage;
+use crate::divergence::Divergence;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
 use crate::predecessor::{ChosenPredecessor, PredecessorSearch};
@@ -98,6 +99,14 @@ pub struct TaskStoreClusterStatus {
     /// After quorum loss: the surviving members, and the code that confirms recovery. Not set while there is a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryOffer>,
+    /// Set once members are found to have different states. It stays until the members of only one side remain, and the
+    /// voters agree.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<Divergence>,
+    /// The log entry that a member was replaying when it crashed. Set until that member has caught up or its pod is
+    /// replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_crash: Option<ReplayCrash>,
     /// State of CA rotation. Set during a rotation, and after one was requested in the spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
@@ -395,6 +404,20 @@ pub struct Survivor {
     pub id: MemberId,
     /// The member's last log entry. Only lost members can have later ones.
     pub last_log: LogId,
+}
+
+/// A crash during the replay of a member's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReplayCrash {
+    /// Name of the entry, in the format of `spec.recovery.stopBefore`.
+    #[schemars(length(max = 64))]
+    pub entry: String,
+    /// ID of the first container that was seen to crash on it.
+    #[schemars(length(max = 253))]
+    pub container: String,
+    /// Whether another container has crashed on the same entry. One crash can be a coincidence.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeated: bool,
 }
 
 /// State of a cluster's backups. The operator writes the first four fields before acting on them.

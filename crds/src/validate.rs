@@ -250,6 +250,25 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         scope: Scope::Spec,
+        field: "spec.recovery.stopBefore",
+        cel: "!has(self.recovery.stopBefore) || (has(self.recovery.fromClaims) && size(self.recovery.fromClaims) > 0)",
+        message: "recovery.stopBefore requires recovery.fromClaims: only a recovery from existing volumes can drop log entries",
+        is_valid: |new, _| {
+            new.spec.recovery.stop_before.is_none() || !new.spec.recovery.from_claims.is_empty()
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.recovery.stopBefore",
+        cel: "!has(self.recovery.stopBefore) || (self.recovery.stopBefore.matches('^[^/]+/[0-9]{1,5}/[0-9]{1,19}$') && int(self.recovery.stopBefore.split('/')[1]) <= 65535)",
+        message: "recovery.stopBefore must be CLUSTER_ID/INCARNATION/INDEX: copy it from status.replayCrash.entry",
+        is_valid: |new, _| {
+            let recovery = &new.spec.recovery;
+            recovery.stop_before.is_none() || recovery.stop_entry().is_some()
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
         field: "spec.backup.drillEvery",
         cel: "!has(self.backup) || (self.backup.drillEvery.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.backup.drillEvery) >= duration('1m') && duration(self.backup.drillEvery) <= duration('8760h'))",
         message: "backup.drillEvery must be a duration from 1m to 8760h, such as 30m or 24h (units: h, m, s)",

@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, watch};
 use crate::authorities::Authorities;
 use crate::by_cluster::ByCluster;
 use crate::clients::backups::BackupClient;
+use crate::clients::comparisons::Comparisons;
 use crate::clients::issuer::IssuerClient;
 use crate::clients::members::Members;
 use crate::events::Events;
@@ -21,6 +22,7 @@ use crate::world::{CertLifetimes, ClusterDomain, Credentials, Key, Responses, ke
 pub struct Context {
     pub client: kube::Client,
     pub members: Arc<Members>,
+    pub comparisons: Arc<Comparisons>,
     pub backups: Arc<BackupClient>,
     pub metrics: Metrics,
     pub events: Events,
@@ -70,6 +72,7 @@ impl Context {
     ) -> Self {
         Self {
             members: Members::new(trigger.clone()),
+            comparisons: Comparisons::new(trigger.clone()),
             backups: BackupClient::new(trigger.clone()),
             metrics: Metrics::default(),
             events: Events::new(client.clone(), name),
@@ -93,6 +96,7 @@ impl Context {
         self.memory(&key(cluster), |memory| {
             if memory.cluster_uid != uid(cluster) {
                 self.backups.all().remove(&key(cluster));
+                self.comparisons.all().remove(&key(cluster));
                 *memory = ClusterMemory::default();
                 memory.cluster_uid = uid(cluster).to_owned();
             }
@@ -118,12 +122,14 @@ impl Context {
     /// Closes all streams and backup requests. A standby keeps only its watches.
     pub fn stand_by(&self) {
         self.members.all().clear();
+        self.comparisons.all().clear();
         self.backups.all().clear();
     }
 
     /// Drops a deleted cluster's state, which closes its streams and backup requests.
     pub fn forget(&self, key: &Key) {
         self.members.all().remove(key);
+        self.comparisons.all().remove(key);
         self.backups.all().remove(key);
         self.memory.all().remove(key);
     }

@@ -115,7 +115,11 @@ pub async fn run(
         appliers.spawn(restores::run(ctx.clone(), set.scope.clone(), stop.clone()));
     }
     let clusters = sets.iter().map(|set| set.clusters.clone());
-    ctx.metrics.count(clusters.collect(), ctx.backups.clone());
+    ctx.metrics.count(
+        clusters.collect(),
+        ctx.backups.clone(),
+        ctx.comparisons.clone(),
+    );
     let sets = Arc::new(sets);
     watches.spawn(route(sets.clone(), triggers));
     watches.spawn(follow_role(ctx.clone(), sets.clone()));

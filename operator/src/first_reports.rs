@@ -5,6 +5,7 @@ use crds::conditions::is_true;
 
 use crate::actions::CertificateAction;
 use crate::apply::{Scope, apply};
+use crate::clients::comparisons::Subject;
 use crate::clients::streams;
 use crate::world::{identity, recorded};
 
@@ -37,11 +38,24 @@ pub async fn must_wait(scope: &Scope<'_>, was_opening: bool) -> bool {
     !has_first_reports
 }
 
-/// Opens and closes status streams so that exactly the wanted members are watched.
+/// Opens and closes status streams so that exactly the wanted members are watched, and selects those to compare.
 pub fn sync_streams(scope: &Scope<'_>) {
     if let Some(tls) = scope.memory(|memory| memory.tls.clone()) {
         let present = Vec::from_iter(scope.observed.pods.values().map(|pod| pod.member));
         let (key, wanted) = (scope.key(), streams::wanted(scope.observed, scope.cluster));
         scope.ctx.members.watch(&key, &tls, wanted, &present);
+        let targets = streams::compared(scope.observed, scope.cluster);
+        let membership = recorded(scope.cluster).membership.as_ref();
+        let subject =
+            membership.filter(|it| it.members().len() > 1 && !scope.cluster.spec.hibernated);
+        let subject = subject.map(|membership| Subject {
+            tls,
+            targets,
+            voters: membership.voters.clone(),
+        });
+        scope
+            .ctx
+            .comparisons
+            .compare(&key, &scope.ctx.members, subject);
     }
 }

@@ -16,6 +16,7 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 
 use self::clusters::Clusters;
 use crate::clients::backups::BackupClient;
+use crate::clients::comparisons::Comparisons;
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
@@ -56,10 +57,19 @@ fn added<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help:
 
 impl Metrics {
     /// Registers a collector that reads these caches at each scrape.
-    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, backups: Arc<BackupClient>) {
+    pub fn count(
+        &self,
+        caches: Vec<Store<TaskStoreCluster>>,
+        backups: Arc<BackupClient>,
+        comparisons: Arc<Comparisons>,
+    ) {
         let registry = self.registry.write();
         let mut registry = registry.unwrap_or_else(PoisonError::into_inner);
-        registry.register_collector(Box::new(Clusters { caches, backups }));
+        registry.register_collector(Box::new(Clusters {
+            caches,
+            backups,
+            comparisons,
+        }));
     }
 
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
@@ -108,6 +118,7 @@ mod tests {
         metrics.count(
             vec![store],
             BackupClient::new(tokio::sync::mpsc::channel(1).0),
+            Comparisons::new(tokio::sync::mpsc::channel(1).0),
         );
         metrics.reconciled("settled", Duration::ZERO);
         metrics.action("CreatePod", true);

@@ -109,6 +109,7 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
         credentials: ctx.memory(key, |memory| memory.credentials.clone()),
         responses: ctx.memory(key, |memory| memory.responses.clone()),
         members: ctx.members.known(key),
+        verdict: ctx.comparisons.verdict(key),
         default_image: ctx.default_image.clone(),
         lifetimes: ctx.lifetimes,
         cluster_domain: ctx.cluster_domain.clone(),

@@ -804,6 +804,13 @@ spec:
                       type: string
                     maxItems: 7
                     type: array
+                  stopBefore:
+                    description: |-
+                      Name of a log entry that crashes the members, from `status.replayCrash.entry`. The recovery from `fromClaims`
+                      drops this entry and all later ones, which loses their writes. Optional. Mutable, but ignored once the recovered
+                      store has started.
+                    maxLength: 64
+                    type: string
                 type: object
               replacement:
                 default: {}
@@ -1899,6 +1906,12 @@ spec:
             - fieldPath: .recovery.fromClaims
               message: 'recovery.fromClaims is not allowed with restoredBy: a cluster starts from either existing volumes or a backup'
               rule: '!has(self.restoredBy) || !has(self.recovery.fromClaims) || size(self.recovery.fromClaims) == 0'
+            - fieldPath: .recovery.stopBefore
+              message: 'recovery.stopBefore requires recovery.fromClaims: only a recovery from existing volumes can drop log entries'
+              rule: '!has(self.recovery.stopBefore) || (has(self.recovery.fromClaims) && size(self.recovery.fromClaims) > 0)'
+            - fieldPath: .recovery.stopBefore
+              message: 'recovery.stopBefore must be CLUSTER_ID/INCARNATION/INDEX: copy it from status.replayCrash.entry'
+              rule: '!has(self.recovery.stopBefore) || (self.recovery.stopBefore.matches(''^[^/]+/[0-9]{1,5}/[0-9]{1,19}$'') && int(self.recovery.stopBefore.split(''/'')[1]) <= 65535)'
             - fieldPath: .backup.drillEvery
               message: 'backup.drillEvery must be a duration from 1m to 8760h, such as 30m or 24h (units: h, m, s)'
               rule: '!has(self.backup) || (self.backup.drillEvery.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.backup.drillEvery) >= duration(''1m'') && duration(self.backup.drillEvery) <= duration(''8760h''))'
@@ -2475,6 +2488,52 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              divergence:
+                description: |-
+                  Set once members are found to have different states. It stays until the members of only one side remain, and the
+                  voters agree.
+                properties:
+                  index:
+                    description: A log index at which the sides had different states.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  lastEqualIndex:
+                    description: The last log index before that at which the sides are known to have been equal. Not set if none is known.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  sides:
+                    description: The members, grouped by their state. The larger side is not necessarily the correct one.
+                    items:
+                      description: Members with the same state.
+                      properties:
+                        members:
+                          description: IDs of the members, in ascending order.
+                          items:
+                            description: 'A member''s Raft ID: incarnation · 2³² + number. Numbers only increase and are never reused.'
+                            format: int64
+                            maximum: 9007199254740991
+                            minimum: 0
+                            type: integer
+                          maxItems: 32
+                          type: array
+                      required:
+                      - members
+                      type: object
+                    maxItems: 16
+                    type: array
+                  since:
+                    description: When the operator first reported it.
+                    format: date-time
+                    type: string
+                required:
+                - index
+                - sides
+                - since
+                type: object
               featureLevel:
                 description: |-
                   Feature level of the store. It increases when an upgrade is finalized, and never decreases. Versions that do not
@@ -2946,6 +3005,26 @@ spec:
                   type: string
                 maxItems: 10
                 type: array
+              replayCrash:
+                description: |-
+                  The log entry that a member was replaying when it crashed. Set until that member has caught up or its pod is
+                  replaced.
+                properties:
+                  container:
+                    description: ID of the first container that was seen to crash on it.
+                    maxLength: 253
+                    type: string
+                  entry:
+                    description: Name of the entry, in the format of `spec.recovery.stopBefore`.
+                    maxLength: 64
+                    type: string
+                  repeated:
+                    description: Whether another container has crashed on the same entry. One crash can be a coincidence.
+                    type: boolean
+                required:
+                - container
+                - entry
+                type: object
               replicas:
                 default: 0
                 description: Number of voters in the committed configuration.

@@ -27,6 +27,13 @@ spec:
             summary: {{ include "taskstore.store" "is not ready: {{ $labels.reason }}." }}
             description: See the Ready condition of the TaskStoreCluster.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreNotReady") }}
+        - alert: TaskStoreDiverged
+          expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Diverged",status="True"}) > 0
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "has members with different states. A failover can lose acknowledged writes." }}
+            description: status.divergence of the TaskStoreCluster lists the members of each side.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreDiverged") }}
         - alert: TaskStoreDegraded
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="Degraded",status="True"}) > 0
           for: 15m
@@ -57,7 +64,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: {{ include "taskstore.store" "has a failed or overdue restore test." }}
-            description: The BackupVerified condition of the TaskStoreCluster gives the cause and the offending object.
+            description: The BackupVerified condition of the TaskStoreCluster gives the cause, such as a damaged object or diverged members.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreBackupNotVerified") }}
         - alert: TaskStoreBackupNeverVerified
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="BackupVerified",status="Unknown"}) > 0

@@ -373,6 +373,26 @@ fn changes() -> Vec<Case> {
             json!({"recovery": {"fromClaims": ["came-back", "jobs-1-2"]}}),
             Accepted,
         ),
+        create(
+            "recovery from PVCs up to an entry",
+            json!({"recovery": {"fromClaims": ["jobs-1-2"], "stopBefore": "9f1c-77/65535/4711"}}),
+            Accepted,
+        ),
+        create(
+            "stopBefore without fromClaims",
+            json!({"recovery": {"stopBefore": "9f1c-77/1/4711"}}),
+            rejected("spec.recovery.stopBefore", "requires recovery.fromClaims"),
+        ),
+        create(
+            "stopBefore with a bare index",
+            json!({"recovery": {"fromClaims": ["jobs-1-2"], "stopBefore": "4711"}}),
+            rejected("spec.recovery.stopBefore", "CLUSTER_ID/INCARNATION/INDEX"),
+        ),
+        create(
+            "stopBefore with an impossible incarnation",
+            json!({"recovery": {"fromClaims": ["jobs-1-2"], "stopBefore": "9f1c-77/65536/4711"}}),
+            rejected("spec.recovery.stopBefore", "CLUSTER_ID/INCARNATION/INDEX"),
+        ),
         change(
             "scaling out",
             json!({"replicas": 3}),

@@ -252,6 +252,17 @@ tests:
           - {labels: '{alertname="TaskStoreQueueNearLimit", queue="long", setting="max_length"}', value: 1}
           - {labels: '{alertname="TaskStoreQueueNearLimit", queue="large", setting="max_bytes"}', value: 1}
 
+  - name: a divergence pages at once
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x5}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="split",condition="Diverged",status="True",reason="StatesDiffer"}', values: 1x5}
+    promql_expr_test:
+      - expr: count by (alertname, severity, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 0m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreDiverged", severity="critical", taskstore_dev_cluster="split"}', value: 1}
+
   - name: a first start is no quorum loss, and a backup conflict pages
     interval: 1m
     input_series:

@@ -23,6 +23,8 @@ described_enum! {
         QuorumLost => "the recovery was acknowledged and the survivors were rechecked; deleted by UID";
         /// The pod was started to rewrite or restore its volume and has finished.
         Rewritten => NOT_SERVING;
+        /// The pod rewrites its volume with another `spec.recovery.stopBefore`.
+        StopChanged => NOT_SERVING;
         /// Its volume was dropped during bootstrap, or its restore was cancelled.
         Cancelled => NOT_SERVING;
         /// A backup tool restored the pod.
@@ -41,6 +43,7 @@ impl DeleteReason {
             Self::Retired => "its member was removed",
             Self::QuorumLost | Self::Restored => "the store is being recovered",
             Self::Rewritten => "its volume is ready to serve",
+            Self::StopChanged => "spec.recovery.stopBefore has changed",
             Self::Cancelled => "it is no longer needed",
             Self::InPlaceRestore => "the store is being restored",
         }

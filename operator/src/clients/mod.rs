@@ -4,6 +4,7 @@ pub mod api_server;
 pub mod backups;
 pub mod calls;
 mod capacity;
+pub mod comparisons;
 pub mod issuer;
 pub mod members;
 pub mod objects;

@@ -35,6 +35,7 @@ impl Report {
             member: MemberId(identity.member_id),
             volume_uid: identity.volume_uid,
             version: status.version.clone(),
+            supports_stop_before: status.supports_stop_before,
             initialized: status.initialized,
             damage: status.damage.clone(),
             raft: reported.map(|reported| raft(reported, status.feature_level_max)),

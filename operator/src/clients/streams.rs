@@ -51,6 +51,17 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
     BTreeMap::from_iter(pods.filter_map(|pod| Some((pod.member, target(pod)?))))
 }
 
+/// Returns the members whose states are compared: all of the membership that run.
+pub fn compared(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<MemberId, Target> {
+    let members = recorded(cluster)
+        .membership
+        .iter()
+        .flat_map(|it| it.members());
+    let pods = members.filter_map(|member| observed.pod_of(member));
+    let pods = pods.filter(|pod| pod.runs());
+    BTreeMap::from_iter(pods.filter_map(|pod| Some((pod.member, target(pod)?))))
+}
+
 pub fn target(pod: &Pod) -> Option<Target> {
     let ip: IpAddr = pod.ip.as_ref()?.parse().ok()?;
     Some(Target {

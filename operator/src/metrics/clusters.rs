@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::Labels;
 use crate::clients::backups::BackupClient;
+use crate::clients::comparisons::Comparisons;
 use crate::clock;
 use crate::world::{Key, key, recorded};
 
@@ -31,6 +32,7 @@ type ConditionKey = (ConditionType, &'static str, Reason);
 pub struct Clusters {
     pub caches: Vec<Store<TaskStoreCluster>>,
     pub backups: Arc<BackupClient>,
+    pub comparisons: Arc<Comparisons>,
 }
 
 impl fmt::Debug for Clusters {
@@ -44,6 +46,7 @@ impl Collector for Clusters {
         let clusters = Vec::from_iter(self.caches.iter().flat_map(Store::state));
         conditions(&mut encoder, &clusters)?;
         growing(&mut encoder, &clusters)?;
+        compared(&mut encoder, self.comparisons.completed())?;
         let now = (clock::now(), Instant::now());
         let windows = clusters.iter().filter_map(|cluster| {
             let unshipped = self.backups.unshipped(&key(cluster), now.1);
@@ -88,6 +91,26 @@ fn growing(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -
         encoder,
         ("cluster_growing", help, None),
         keys.iter().take(NAMED_MAX).map(|key| (named(key), 1_i64)),
+    )
+}
+
+fn compared(
+    encoder: &mut DescriptorEncoder<'_>,
+    mut all: Vec<(Option<Timestamp>, Key)>,
+) -> fmt::Result {
+    all.sort_unstable();
+    let oldest = all.iter().take(NAMED_MAX);
+    let oldest = oldest.map(|(at, key)| (named(key), at.map_or(0, Timestamp::as_second)));
+    let help = "When the states of all voters of a cluster were last compared, or 0 if this operator has not done so; \
+        limited to the 100 oldest";
+    gauges(
+        encoder,
+        (
+            "cluster_last_comparison_timestamp",
+            help,
+            Some(&Unit::Seconds),
+        ),
+        oldest,
     )
 }
 
@@ -294,12 +317,16 @@ mod tests {
             ["busy", "Progressing", "True", "ScalingOut"],
             ["wrong", "Progressing", "False", "InvalidSpec"],
             ["thin", "Degraded", "True", "MemberDown"],
+            ["split", "Diverged", "True", "StatesDiffer"],
             ["held", "Paused", "True", "PausedBySpec"],
         ]);
         let named = text.lines().filter_map(|line| {
             let labels = line.strip_prefix("taskstore_operator_cluster_trouble{")?;
             labels.split('"').nth(3)
         });
-        assert_eq!(named.collect::<Vec<_>>(), ["dead", "wrong", "thin", "held"]);
+        assert_eq!(
+            named.collect::<Vec<_>>(),
+            ["dead", "split", "wrong", "thin", "held"]
+        );
     }
 }

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde_json::json;
+use settings::entry_name::EntryName;
 
 use super::app::{app, is_member_ready, is_sidecar_mode, status_of, waits_for};
 use super::resize;
@@ -21,8 +22,8 @@ use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::resources::{self, annotation_of as annotation, label_of as label};
 use crate::world::sizes::Memory;
 use crate::world::{
-    BackupAccess, Budget, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem, Restore,
-    RestoreRequest, StartMode, Volume, VolumeState, key, uid,
+    BackupAccess, Budget, Crash, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem,
+    Restore, RestoreRequest, StartMode, Volume, VolumeState, key, uid,
 };
 
 const ZONE_LABELS: [&str; 2] = [
@@ -192,6 +193,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         lifecycle: lifecycle(meta),
         owner: owner(meta, cluster_uid),
         start: start(arguments),
+        stop_before: flag(arguments, "--stop-before=").and_then(|it| it.parse().ok()),
         is_voter: label(meta, label::VOTER) == Some(label::TRUE),
         ip: status.pod_ip.clone().filter(|ip| !ip.is_empty()),
         node: spec.node_name.clone(),
@@ -204,6 +206,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         container: running,
         started_image: started_image.unwrap_or_default(),
         problem: problem_of(&status, MEMBER_CONTAINER),
+        crashes: known.map(crashes).unwrap_or_default(),
         app: app(spec, &status, annotation_value),
         backup_access: BackupAccess::of_pod(meta, spec),
         memory_limit,
@@ -211,6 +214,22 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         hashed_memory: annotation(meta, annotation::MEMORY).and_then(Memory::parse),
         resize: resize::read(container, known, conditions),
     })
+}
+
+/// Reads the termination messages of a member's container.
+fn crashes(container: &core::ContainerStatus) -> Vec<Crash> {
+    let states = container.last_state.iter().chain(&container.state);
+    let exits = states.filter_map(|state| state.terminated.as_ref());
+    let crash = |exit: &core::ContainerStateTerminated| {
+        Some(Crash {
+            container: exit.container_id.clone()?,
+            entry: EntryName::from_termination_message(exit.message.as_ref()?)?,
+        })
+    };
+    exits
+        .filter(|exit| exit.exit_code != 0)
+        .filter_map(crash)
+        .collect()
 }
 
 /// Returns the rest of the argument that starts with `prefix`.
@@ -336,6 +355,32 @@ mod tests {
             let mut object = fixtures::pod(&fixtures::cluster(spec));
             object.strip();
             assert_eq!(pod(&object, "uid").unwrap().memory_limit, Some(1 << 30));
+        }
+    }
+
+    #[test]
+    fn a_cached_pod_keeps_the_entries_that_its_member_died_on() {
+        let exit = |id: &str, code: i32, message: &str| json!({"terminated": {"containerID": id, "exitCode": code, "message": message}});
+        let named = "replaying entry c/1/7\n";
+        let rows: [(_, _, &[&str]); 4] = [
+            (exit("a", 137, named), exit("b", 101, named), &["a", "b"]),
+            (exit("a", 137, named), json!({"running": {}}), &["a"]),
+            (exit("a", 137, ""), exit("b", 1, "no space left"), &[]),
+            (json!({}), exit("b", 0, named), &[]),
+        ];
+        for (last_state, state, expected) in rows {
+            let mut object = fixtures::pod(&cluster());
+            let container =
+                json!({"name": MEMBER_CONTAINER, "lastState": last_state, "state": state});
+            object.status =
+                serde_json::from_value(json!({"containerStatuses": [container]})).unwrap();
+            object.strip();
+            let crashes = pod(&object, "uid").unwrap().crashes;
+            assert!(crashes.iter().all(|it| it.entry.to_string() == "c/1/7"));
+            assert_eq!(
+                Vec::from_iter(crashes.iter().map(|it| &it.container)),
+                expected
+            );
         }
     }
 

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use crds::catch_up::CatchUp;
 use crds::conditions::{State, get};
+use crds::destination::Lineage;
 use crds::predecessor::Predecessor;
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
+use settings::entry_name::EntryName;
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
@@ -106,6 +108,23 @@ described_enum! {
 
         PvcsOfSeveralStores(ids: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
             "the PVCs in spec.recovery.fromClaims belong to several stores ({}): list the PVCs of only one", ids.join(", "),
+        ));
+
+        StopInAnotherStore(entry: EntryName, found: Lineage) => stall(Reason::StopBeforeRejected, format!(
+            "cannot stop before entry {entry}: the PVCs belong to cluster {}, incarnation {}; correct or remove \
+             spec.recovery.stopBefore", found.cluster_id, found.incarnation,
+        ));
+
+        StopUnsupported(version: String) => stall(Reason::StopBeforeRejected, format!(
+            "the members' image (version {version}) does not support spec.recovery.stopBefore; set spec.image to a \
+             newer one",
+        ));
+
+        /// `what` is the member's own message.
+        StopRejected { claim: String, what: String } => stall(Reason::StopBeforeRejected, format!(
+            "cannot recover from PVC {claim}: {what}; correct or remove spec.recovery.stopBefore; to try the other \
+             PVCs, delete this TaskStoreCluster with spec.storage.whenDeleted set to Retain, label this PVC \
+             taskstore.dev/retired=true, and create the cluster again without it in spec.recovery.fromClaims",
         ));
 
         /// Adoption lacks a quorum, but these PVCs could be used for a recovery.

@@ -241,7 +241,11 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
         StartMode::Serve => arguments.push(format!("--shutdown-delay-ms={SHUTDOWN_DELAY_MS}")),
         StartMode::Inspect => arguments.push("--inspect".to_owned()),
         StartMode::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
-        StartMode::RewriteAny => arguments.push("--rewrite-any".to_owned()),
+        StartMode::RewriteAny => {
+            arguments.push("--rewrite-any".to_owned());
+            let entry = cluster.spec.recovery.stop_entry();
+            arguments.extend(entry.map(|entry| format!("--stop-before={entry}")));
+        }
         StartMode::Restore => {
             if let Some(RestoreRequest {
                 source,

@@ -373,6 +373,15 @@ fn settled_note(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<(Rea
         );
         return Some((Reason::UnknownMember, message));
     }
+    let entry = spec.recovery.stop_entry();
+    if entry
+        .zip(status.identity.as_ref())
+        .is_some_and(|(entry, own)| entry.cluster_id == own.cluster_id)
+    {
+        let message = "remove spec.recovery.stopBefore: it names an entry of this store, so recreating the cluster \
+                       would drop all later writes";
+        return Some((Reason::Settled, message.to_owned()));
+    }
     let mut named = spec.recovery.from_claims.iter();
     if let Some(claim) = named.find(|claim| !observed.volumes.contains_key(*claim)) {
         let message = format!(

@@ -8,11 +8,13 @@ mod capacity;
 mod conditions;
 mod debounce;
 mod degraded;
+mod divergence;
 pub mod gaps;
 mod members;
 mod notices;
 mod outage;
 mod protection;
+mod replay_crash;
 mod stalled;
 mod standby;
 pub mod transitions;
@@ -45,12 +47,14 @@ pub fn next(
     }
     let progress = &plan.progress;
     let leader = observed.leader(progress);
+    let replay_crash = replay_crash::next(old.replay_crash.as_ref(), observed);
     let view = View {
         cluster,
         observed,
         plan,
         leader,
         failure,
+        replay_crash: replay_crash.as_ref(),
         names: Names(cluster_name(cluster)),
         now,
     };
@@ -66,6 +70,8 @@ pub fn next(
         capacity: capacity::next(&view),
         volume_size: capacity::largest_volume(&view),
         backup: backups::next(cluster, observed, plan),
+        divergence: divergence::next(progress, &observed.verdict, now),
+        replay_crash: replay_crash.clone(),
         template: template(observed).or(old.template.clone()),
         summary: Some(summary(&view, &members, voters)),
         selector: Some(names::pod_selector(cluster_name(cluster))),

@@ -2,6 +2,7 @@
 
 use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus};
 
+use super::divergence;
 use super::protection::unprotected;
 use super::view::View;
 use crate::plan::reports::{Condition, yes};
@@ -10,8 +11,12 @@ use crate::world::{predecessors, rfc3339};
 pub fn all(
     view: &View<'_>,
     status: &TaskStoreClusterStatus,
-) -> [(ConditionType, Option<Condition>); 3] {
+) -> [(ConditionType, Option<Condition>); 4] {
     [
+        (
+            ConditionType::Diverged,
+            divergence::condition(status, view.names),
+        ),
         (
             ConditionType::Unprotected,
             unprotected(view.cluster, status),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crds::job::Job;
+use crds::job::{ClaimsStep, Job};
 use crds::{MemberId, Reason};
 
 use super::view::View;
@@ -35,6 +35,11 @@ pub fn remedy(view: &View<'_>) -> Option<Remedy> {
     let progress = &view.plan.progress;
     let is_down = view.leader.is_none();
     let job = progress.operation.as_ref().map(|operation| &operation.job);
+    if let Some(crash) = view.replay_crash.filter(|it| it.repeated && is_down)
+        && !matches!(job, Some(Job::RestoreInPlace(_)))
+    {
+        return Some(crashing(view, &crash.entry, job));
+    }
     if job.is_some_and(starts_store) {
         let message = "the operator is starting the store; see the Progressing condition";
         return is_down.then(|| Remedy::new(message));
@@ -61,6 +66,25 @@ fn starts_store(job: &Job) -> bool {
         job,
         Adopt(_) | Recover(_) | RecoverClaims(_) | Restore(_) | RestoreInPlace(_)
     )
+}
+
+/// Covers a log entry that crashes every member that applies it. The remedies that lose nothing come first.
+fn crashing(view: &View<'_>, entry: &str, job: Option<&Job>) -> Remedy {
+    let how = match job {
+        Some(Job::RecoverClaims(ClaimsStep::Rewrite(_))) => "set".to_owned(),
+        _ => {
+            let volumes = view.observed.volumes.values().filter(|it| it.is_in_use());
+            let claims = Vec::from_iter(volumes.map(|volume| volume.name.clone()));
+            format!("{}, and", recreate_from(view.cluster, &claims))
+        }
+    };
+    let message = format!(
+        "members keep crashing on log entry {entry}; if they run out of memory, raise spec.resources.limits.memory; \
+         otherwise set spec.image to a version with a fix; as a last resort, snapshot the volumes, and restore a \
+         backup or drop this entry and all later ones, which can lose acknowledged writes: {how} \
+         spec.recovery.stopBefore to {entry}"
+    );
+    Remedy::stalled(Reason::ReplayCrashes, message)
 }
 
 fn recreated(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Remedy {

@@ -13,7 +13,13 @@ pub fn wait<'a>(view: &View<'a>) -> Option<&'a Waiting> {
     let mut waits = view.plan.waiting.iter();
     waits.find(|it| match it.info(view.names).ends {
         Ends::ByIntervention => {
-            is_idle || matches!(it, Waiting::ImageUnavailable(..) | Waiting::AppStalled(..))
+            is_idle
+                || matches!(
+                    it,
+                    Waiting::ImageUnavailable(..)
+                        | Waiting::AppStalled(..)
+                        | Waiting::StopRejected { .. }
+                )
         }
         Ends::Usually => is_idle && has_lasted(view),
         Ends::ByItself => false,

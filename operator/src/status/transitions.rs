@@ -32,7 +32,8 @@ fn normal(reason: &str, message: String) -> Transition {
 pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
     use ConditionType::{
-        BackupConflict, CapacityAvailable, QuotasReady, ScalingLimited, TakeoverReady, Unprotected,
+        BackupConflict, CapacityAvailable, Diverged, QuotasReady, ScalingLimited, TakeoverReady,
+        Unprotected,
     };
     let mut all = operations(old, new, names);
     all.extend(search(old, new));
@@ -46,6 +47,7 @@ pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> 
     let kinds = [
         Ready,
         Stalled,
+        Diverged,
         TLSReady,
         Degraded,
         AccessReady,

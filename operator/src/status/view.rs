@@ -1,6 +1,7 @@
 //! The inputs of the status computation, and messages that several conditions share.
 
 use crds::job::{Job, RestoreStep};
+use crds::status::ReplayCrash;
 use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
 
@@ -15,6 +16,7 @@ pub struct View<'a> {
     pub plan: &'a Plan,
     pub leader: Option<Leader<'a>>,
     pub failure: Option<&'a Error>,
+    pub replay_crash: Option<&'a ReplayCrash>,
     pub names: Names<'a>,
     pub now: Timestamp,
 }

@@ -55,6 +55,8 @@ pub struct Report {
     pub member: MemberId,
     pub volume_uid: String,
     pub version: String,
+    /// Earlier versions exit if they are told to stop before an entry.
+    pub supports_stop_before: bool,
     pub initialized: bool,
     /// Why the member cannot use its disk. Empty if it can.
     pub damage: String,

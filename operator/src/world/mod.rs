@@ -10,6 +10,7 @@ pub mod capacity;
 mod cert_lifetimes;
 mod cluster;
 mod cluster_domain;
+pub mod comparison;
 mod credentials;
 mod format;
 mod member;
@@ -39,7 +40,7 @@ pub use credentials::{Authority, Credentials, SecretState};
 pub use format::{Names, digest, predecessors, rfc3339};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
-pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, Resize, StartMode};
+pub use pod::{App, BackupAccess, Crash, Pod, PodPhase, PodProblem, Resize, StartMode};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
@@ -67,6 +68,8 @@ pub struct Observed {
     pub issuer: IssuerState,
     pub responses: Responses,
     pub members: BTreeMap<MemberId, Member>,
+    /// The result of the last comparison of the members' states.
+    pub verdict: comparison::Verdict,
     /// Nodes with pods of this cluster that are cordoned or tainted for removal. Empty if the operator may not watch
     /// nodes.
     pub draining_nodes: BTreeSet<String>,

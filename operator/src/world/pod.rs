@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crds::{MemberId, quantity};
 use jiff::Timestamp;
+use settings::entry_name::EntryName;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
 use super::sizes::Memory;
@@ -50,6 +51,8 @@ pub struct Pod {
     pub lifecycle: Lifecycle,
     pub owner: Owner,
     pub start: StartMode,
+    /// The entry that a rewrite stops before.
+    pub stop_before: Option<EntryName>,
     pub is_voter: bool,
     pub ip: Option<String>,
     pub node: Option<String>,
@@ -67,6 +70,8 @@ pub struct Pod {
     pub started_image: String,
     /// Why the member's container is not running.
     pub problem: Option<PodProblem>,
+    /// Those of the member's current and previous container that died during a replay.
+    pub crashes: Vec<Crash>,
     /// Set in sidecar mode.
     pub app: Option<App>,
     pub backup_access: BackupAccess,
@@ -76,6 +81,13 @@ pub struct Pod {
     /// The memory that `template_hash` was computed with. `None` without a limit, and from earlier operators.
     pub hashed_memory: Option<Memory>,
     pub resize: Resize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Crash {
+    pub container: String,
+    /// The entry that it was applying.
+    pub entry: EntryName,
 }
 
 /// Whether the member's container has the memory in the pod's spec.

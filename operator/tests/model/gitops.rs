@@ -183,6 +183,12 @@ fn a_paused_cluster_is_healthy_whatever_state_it_is_in() {
     }
 }
 
+/// The upgrade that fixes the bug must not be held back.
+#[test]
+fn a_diverged_store_is_healthy() {
+    assert_eq!(of_cluster(&crate::divergence::diverged()), Health::Current);
+}
+
 #[test]
 fn a_backup_is_healthy_once_it_can_be_restored() {
     let mut world = World::settled_with(3);
@@ -231,7 +237,13 @@ fn the_argo_cd_check_agrees_with_kstatus() {
     let mut statuses = Vec::new();
     for seen in [None, Some(-1), Some(2)] {
         for ready in [None, Some("True"), Some("False"), Some("Unknown")] {
-            for other in ["Reconciling", "Stalled", "Degraded", "FeatureLevelHeld"] {
+            for other in [
+                "Reconciling",
+                "Stalled",
+                "Degraded",
+                "Diverged",
+                "FeatureLevelHeld",
+            ] {
                 let mut conditions = vec![condition(other, "True")];
                 conditions.extend(ready.map(|status| condition("Ready", status)));
                 statuses.push(json!({"observedGeneration": seen, "conditions": conditions}));

@@ -121,6 +121,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         // The CA differs between any two clusters.
         published: _,
         spec_violations: _,
+        verdict: _,
     } = &observed;
     let mut lines = vec![
         format!(
@@ -239,6 +240,8 @@ fn pod_line(pod: &Pod) -> String {
         name: _,
         uid: _,
         volume_uid: _,
+        stop_before: _,
+        crashes: _,
         version: _,
         cluster_id: _,
         member: _,

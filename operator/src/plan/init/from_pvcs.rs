@@ -7,6 +7,7 @@
 //!
 //! The volumes may be copies from different times, and the originals may still be in use. So no member ID is reused:
 //! like a restored store, this one gets its own identity and a higher incarnation. The other PVCs are retained.
+//! With `spec.recovery.stopBefore`, the rewrite drops that entry and all later ones.
 //!
 //! Each adopted PVC is annotated with its own UID. If the cluster is later recreated with the same spec, the annotation
 //! shows that the recovery already happened, and the newer volumes are adopted instead.
@@ -15,6 +16,7 @@ use std::collections::BTreeSet;
 
 use crds::MemberId;
 use crds::job::{ClaimsStep, Job, RecoveryTarget};
+use settings::entry_name::EntryName;
 
 use crate::actions::VolumeAction;
 use crate::plan::draft::Draft;
@@ -27,14 +29,12 @@ use crate::world::{Phase, Report, Volume, VolumeState, uid};
 pub fn take(draft: &mut Draft<'_>) -> bool {
     let (cluster, observed) = (draft.cluster, draft.observed);
     let named = &cluster.spec.recovery.from_claims;
-    let mut taken = observed.volumes.values().filter(|volume| volume.is_taken);
-    let is_spent = taken.any(|volume| named.contains(&volume.name) && !is_own(draft, volume));
     let is_left = |claim: &&String| {
         let known = observed.volumes.get(*claim);
-        known.is_none_or(|volume| !volume.is_taken)
+        known.is_none_or(|volume| !volume.is_taken || !is_own(draft, volume))
     };
     let left: Vec<&String> = named.iter().filter(is_left).collect();
-    if left.is_empty() || is_spent {
+    if left.is_empty() || is_spent(draft) {
         return false;
     }
     let others = observed.volumes.values();
@@ -59,6 +59,21 @@ pub fn take(draft: &mut Draft<'_>) -> bool {
         });
     }
     true
+}
+
+/// Whether an earlier cluster has recovered from the listed PVCs, which reassigns one and retires the others. The spec
+/// is new if it stops before an entry of the store that they hold now.
+fn is_spent(draft: &Draft<'_>) -> bool {
+    let recovery = &draft.cluster.spec.recovery;
+    let named = recovery.from_claims.iter();
+    let mut named = named.filter_map(|claim| draft.observed.volumes.get(claim));
+    let is_named_store =
+        |entry: EntryName| named.clone().any(|it| it.cluster_id == entry.cluster_id);
+    let is_used = |it: &Volume| {
+        it.state == VolumeState::Retired || it.member.incarnation() > FIRST_INCARNATION
+    };
+    !recovery.stop_entry().is_some_and(is_named_store)
+        && named.any(|volume| volume.is_taken && !is_own(draft, volume) && is_used(volume))
 }
 
 fn is_own(draft: &Draft<'_>, volume: &Volume) -> bool {
@@ -89,7 +104,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         };
         let position = report.raft.as_ref().and_then(|raft| raft.position);
         if let Some((store, position)) = report.stamped.as_ref().zip(position) {
-            found.push((store, position.last, *member));
+            found.push((store, position.last, *member, *report));
             continue;
         }
         let what = match report.phase {
@@ -108,12 +123,22 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         draft.wait(Waiting::PvcsOfSeveralStores(ids));
         return true;
     }
-    let furthest = found
-        .into_iter()
-        .max_by_key(|(store, last, member)| (store.incarnation, *last, std::cmp::Reverse(*member)));
-    let Some((store, _, source)) = furthest else {
+    let furthest = found.into_iter().max_by_key(|(store, last, member, _)| {
+        (store.incarnation, *last, std::cmp::Reverse(*member))
+    });
+    let Some((store, _, source, report)) = furthest else {
         return false;
     };
+    if let Some(entry) = draft.cluster.spec.recovery.stop_entry() {
+        if (&entry.cluster_id, entry.incarnation) != (&store.cluster_id, store.incarnation) {
+            draft.wait(Waiting::StopInAnotherStore(entry, store.clone()));
+            return true;
+        }
+        if !report.supports_stop_before {
+            draft.wait(Waiting::StopUnsupported(report.version.clone()));
+            return true;
+        }
+    }
     let new = draft.next_member(store.incarnation);
     draft.begin(Job::RecoverClaims(ClaimsStep::Rewrite(RecoveryTarget {
         new,

@@ -18,7 +18,7 @@ use crds::MemberId;
 use crds::job::{ClaimsStep, Job, RecoverStep, RecoveryTarget};
 use crds::status::Survivor;
 
-use crate::actions::{DeleteReason, MemberAction, VolumeAction};
+use crate::actions::{DeleteReason, MemberAction, PodAction, VolumeAction};
 use crate::plan::backups::destination;
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
@@ -132,17 +132,33 @@ fn rewrite(
     kept_for: Option<MemberId>,
 ) -> bool {
     let (observed, RecoveryTarget { new, source }) = (draft.observed, heir);
-    if observed.volume_of(new).is_none() {
+    let Some(volume) = observed.volume_of(new) else {
         match observed.volume_of(source) {
             Some(volume) => draft.act(VolumeAction::Reassign(volume.seen(), new)),
             None => draft.wait(Waiting::VolumeLost(source)),
         }
         return false;
+    };
+    let stop_before = draft.cluster.spec.recovery.stop_entry();
+    let stop_before = stop_before.filter(|_| start == StartMode::RewriteAny);
+    if let Some(pod) = observed
+        .present_pod(new)
+        .filter(|pod| pod.stop_before != stop_before)
+    {
+        draft.act(PodAction::Delete(pod.seen(), DeleteReason::StopChanged));
+        return false;
     }
     healing::start(draft, new, start, MemberRole::Voter);
     match observed.report_of(new) {
         Some(report) if report.phase == Phase::Damaged => {
-            draft.wait(Waiting::Damaged(new, report.damage.clone()))
+            let what = report.damage.clone();
+            draft.wait(match stop_before {
+                Some(_) => Waiting::StopRejected {
+                    claim: volume.name.clone(),
+                    what,
+                },
+                None => Waiting::Damaged(new, what),
+            })
         }
         Some(report) if report.is_sole_voter(new) => {
             return retire_others(draft, new, Some(source), kept_for);

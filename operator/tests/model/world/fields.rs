@@ -104,7 +104,7 @@ pub fn all() -> Vec<Field> {
     let mut found = Vec::new();
     collect("", &schema["properties"]["spec"], &mut found);
     // `recovery` decides how a store begins. A later change has no effect.
-    found.retain(|field| field.path != "recovery.fromClaims");
+    found.retain(|field| !["recovery.fromClaims", "recovery.stopBefore"].contains(&&*field.path));
     found
 }
 

@@ -11,6 +11,7 @@ pub mod backups;
 mod bucket;
 mod capacity;
 mod client_writes;
+mod crashes;
 mod effects;
 pub mod faults;
 pub mod fields;
@@ -298,6 +299,7 @@ impl World {
             self.objects.responses.snapshot,
         ) = (None, None);
         self.objects.backups.requests = Requests::default();
+        self.objects.verdict = Default::default();
         self.is_new_process = true;
         self.last_reconcile = None;
     }
@@ -425,6 +427,7 @@ impl World {
         self.grow_volumes();
         self.resize_pods();
         self.run_pods();
+        self.crash_members();
         self.fill_disks();
         self.raft.rewrite(&self.objects, &mut self.disks);
         self.raft.restore_in_place(&self.objects, &self.disks);

@@ -9,9 +9,11 @@ use operator::world::{
     Lifecycle, Link, LogPosition, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport,
     Report, RestoreProgress, StartMode,
 };
+use settings::entry_name::EntryName;
 use taskstore_proto::level::Level;
 
 use super::client_writes::held;
+use super::crashes::{crashes_on, refusal};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Disk {
@@ -35,6 +37,10 @@ pub struct Disk {
     pub held: u64,
     /// The store in the disk's identity, if the disk came back under another PVC.
     pub came_back_from: Option<Lineage>,
+    /// An entry in the log that crashes the member.
+    pub crashes_on: Option<EntryName>,
+    /// Index of the oldest checkpoint.
+    pub checkpoint_index: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -100,6 +106,7 @@ pub fn serves(objects: &Observed, disks: &BTreeMap<String, Disk>, member: Member
     disk.is_some_and(|disk| {
         pod.is_some_and(|pod| is_up(pod) || (disk.outlasts_pod && is_started(pod)))
             && !is_too_old(objects, disks, member)
+            && pod.is_some_and(|pod| crashes_on(pod, disk).is_none())
             && disk.stamped
             && disk.member == Some(member)
             && disk.damage.is_none()
@@ -128,6 +135,9 @@ impl Raft {
             let Some(disk) = disks.get_mut(&volume.uid).filter(|disk| !disk.is_off) else {
                 continue;
             };
+            if refusal(pod, disk).is_some() {
+                continue;
+            }
             let from = match (pod.start, disk.member) {
                 (StartMode::Rewrite { from }, _) => from,
                 (StartMode::RewriteAny, Some(before))
@@ -171,6 +181,8 @@ impl Raft {
             };
             self.given.insert(pod.member);
             self.joined.insert(pod.member);
+            disk.crashes_on
+                .take_if(|entry| Some(&*entry) == pod.stop_before.as_ref());
             disk.member = Some(pod.member);
             disk.known = Some(config.clone());
             self.config = Some(config);
@@ -360,6 +372,9 @@ impl Raft {
             let Some(disk) = disks.get(&volume.uid).filter(|disk| !disk.is_off) else {
                 continue;
             };
+            if crashes_on(pod, disk).is_some() {
+                continue;
+            }
             let report = self.report(objects, disks, pod, &volume.uid, disk);
             reports.insert(
                 pod.member,
@@ -430,10 +445,13 @@ impl Raft {
                 String::new()
             },
             version: "1".into(),
+            supports_stop_before: !pod.image.starts_with("old"),
             low_disk_bytes: None,
             source_usage: None,
             initialized: disk.known.is_some(),
-            damage: disk.damage.clone().unwrap_or_default(),
+            damage: refusal(pod, disk)
+                .or(disk.damage.clone())
+                .unwrap_or_default(),
             raft: disk
                 .known
                 .as_ref()
