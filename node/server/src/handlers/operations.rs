@@ -46,6 +46,15 @@ macro_rules! redaction {
     };
 }
 
+macro_rules! is_conflict {
+    (WriteResponse) => {
+        |response| !response.done
+    };
+    ($other:ident) => {
+        |_| false
+    };
+}
+
 /// Each row is `Request -> Response, permission, HTTP routes => handler`. The handler returns the request for the
 /// service and the function that converts its response.
 ///
@@ -65,6 +74,7 @@ macro_rules! operations {
             type Response = v1::$response;
             const PERMISSION: Permission = Permission::$permission;
             const REDACTION: Option<Redaction<v1::$response>> = redaction!($permission);
+            const IS_CONFLICT: fn(&v1::$response) -> bool = is_conflict!($response);
 
             fn operation() -> &'static Operation {
                 static OPERATION: LazyLock<Operation> = LazyLock::new(|| {
@@ -260,6 +270,8 @@ pub trait Call: prost::Message + Name + Default + 'static {
     /// that need another one.
     const PERMISSION: Permission;
     const REDACTION: Option<Redaction<Self::Response>>;
+    /// Whether a response is that of a blocked transaction, which has changed nothing.
+    const IS_CONFLICT: fn(&Self::Response) -> bool;
 
     fn operation() -> &'static Operation;
 
@@ -371,7 +383,8 @@ fn serve<Q: Call>(
     match decode::<Q>(request) {
         Ok((request, sent)) => Box::pin(dispatcher.call(request, &sent, deadline).map(|result| {
             let (response, carried) = result?;
-            encode(dispatcher, Q::operation(), &response, &carried)
+            let is_conflict = Q::IS_CONFLICT(&response);
+            encode(dispatcher, Q::operation(), &response, is_conflict, &carried)
         })),
         Err(problem) => Box::pin(ready(Err(problem))),
     }
@@ -393,10 +406,11 @@ fn encode(
     dispatcher: &Dispatcher,
     operation: &Operation,
     response: &impl prost::Message,
+    is_conflict: bool,
     carried: &[Carried],
 ) -> ApiResult<EncodedResponse> {
     let length = response.encoded_len();
-    let permit = dispatcher.reserve_response(length, operation.is_read)?;
+    let permit = dispatcher.reserve_response(length, operation.is_read || is_conflict)?;
     let mut bytes = Vec::with_capacity(length);
     response.encode_raw(&mut bytes);
     let bytes = unknown_fields::restore_carried(operation.response, bytes, carried);

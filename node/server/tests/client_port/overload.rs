@@ -11,9 +11,10 @@ use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use server::net::client::Clients;
 use server::net::listen::AtLimit;
-use service::pool::Pool;
+use service::pool::{Pool, Priority};
 use service::request::{Error, Request, Response};
 use service::testing::FakeBackend;
+use state::commands::Outcome;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
@@ -128,6 +129,32 @@ async fn producers_get_quota_while_workers_keep_room() {
     assert_eq!(port.post(COMPLETE, r#"{"lease_token": "5"}"#).await, 200);
     drop(producers);
     while port.post(TASKS, "{}").await != 201 {}
+}
+
+#[tokio::test]
+async fn a_large_conflict_is_rejected_like_a_read_while_memory_is_short() {
+    let port = Port::new(|request| {
+        let mut response = success(request);
+        if let Response::Outcome(Outcome::Written(Ok(written))) = &mut response {
+            (written.done, written.found) = (false, vec![record("a")]);
+            written.found[0].value = vec![7; 100_000].into();
+        }
+        Ok(response)
+    });
+    let pool = Pool::new(64 << 20);
+    let dispatcher = Dispatcher::new(port.backend, port.metrics).with_limits(pool.clone(), 64);
+    let router = server::router(dispatcher, INCARNATION, OriginCheck::Https);
+    let status = async || {
+        let body = Body::from(r#"{"effects": [{"put": {"key": "a"}}]}"#);
+        let request = http::Request::post("/v1/namespaces/n/records:write").body(body);
+        let response = router.clone().oneshot(request.unwrap()).await;
+        response.unwrap().status()
+    };
+    let full = std::iter::from_fn(|| pool.reserve(None, 300_000, Priority::Normal).ok());
+    let full = Vec::from_iter(full);
+    assert_eq!(status().await, 429);
+    drop(full);
+    assert_eq!(status().await, 200);
 }
 
 #[tokio::test]

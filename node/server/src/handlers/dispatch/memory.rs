@@ -13,16 +13,16 @@ use service::request::Response;
 const EVICTED_RETRY_MS: u64 = 1_000;
 
 impl Dispatcher {
-    /// Reserves memory to encode a response. Only that of a read can be rejected.
+    /// Reserves memory to encode a response. It can be rejected only if its request has changed nothing.
     pub(in crate::handlers) fn reserve_response(
         &self,
         bytes: usize,
-        is_read: bool,
+        changed_nothing: bool,
     ) -> ApiResult<Option<Permit>> {
         let copies = RESPONSE_COPIES * bytes;
         Ok(match bytes {
             ..=SMALL_RESPONSE_BYTES => None,
-            _ if is_read => Some(self.pool.reserve(None, copies, Priority::Normal)?),
+            _ if changed_nothing => Some(self.pool.reserve(None, copies, Priority::Normal)?),
             _ => Some(self.pool.permit(None).force(copies)),
         })
     }

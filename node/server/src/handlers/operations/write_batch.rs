@@ -47,6 +47,7 @@ fn serve(
             dispatcher,
             &OPERATION,
             &v1::WriteBatchResponse { results },
+            false,
             &[],
         )
     })
