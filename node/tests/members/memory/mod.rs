@@ -1,6 +1,8 @@
 //! The overload test: one namespace floods three members that have a real memory limit and a real volume size.
 
 mod cgroup;
+mod conflicts;
+mod crashing_entry;
 mod limited;
 mod promises;
 mod quotas;
