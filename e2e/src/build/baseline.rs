@@ -1,7 +1,7 @@
 //! The supported earlier releases: their files from the git history, and their `taskstore` binaries.
 
 use crate::build::cache::{self, Key};
-use crate::build::cargo::{NODE, cargo, workspace};
+use crate::build::cargo::{NODE, cargo, host_triple, workspace};
 use crate::process::{output, program};
 use crate::progress::step;
 use crate::skips::Skipped;
@@ -36,7 +36,12 @@ pub const LEVEL_8: Baseline = Baseline {
     commit: "84ad05cdc49515f7a3a7fc42f6136057ccaeb0cd",
     variable: "TASKSTORE_LEVEL_8",
 };
-pub const ALL: [Baseline; 4] = [OLDEST, LEVEL_6, LEVEL_7, LEVEL_8];
+/// The last version whose members report no recent state hashes.
+pub const LEVEL_9: Baseline = Baseline {
+    commit: "b3aae4e5dfba614e8711d3891448abee800e89f3",
+    variable: "TASKSTORE_LEVEL_9",
+};
+pub const ALL: [Baseline; 5] = [OLDEST, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9];
 
 impl Baseline {
     pub fn is_given(&self) -> bool {
@@ -77,15 +82,18 @@ impl Baseline {
         Ok(found.map(drop).map_err(|_| Skipped(why))?)
     }
 
-    /// Leaves only the binary in `dir`.
+    /// Leaves only the binary in `dir`. It is static, so that it can go into an image.
     async fn build(&self, dir: &Path) -> Result<()> {
         let target = dir.join("target");
         let mut build = cargo(&["build", "--profile=quick", "--locked", "--target-dir"]);
         build
             .arg(&target)
+            .arg("--target=host-tuple")
+            .arg("--config=build.rustflags=['-Ctarget-feature=+crt-static']")
             .args(["--package=taskstore-node", "--bin", NODE]);
         output(build.current_dir(self.source().await?)).await?;
-        fs::rename(target.join("quick").join(NODE), dir.join(NODE))?;
+        let built = target.join(host_triple().await?).join("quick");
+        fs::rename(built.join(NODE), dir.join(NODE))?;
         Ok(fs::remove_dir_all(target)?)
     }
 }

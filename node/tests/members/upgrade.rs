@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use limits::LOG_BUDGET_BYTES_MIN;
+use limits::{LOG_BUDGET_BYTES_MIN, STATE_HASH_INTERVAL_MS};
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
 use state::model::{Feature, Level};
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
-use crate::support::{Cluster, TASKSTORE, TIMEOUT, create_with, get, totals};
+use crate::support::{Cluster, Hashes, TASKSTORE, TIMEOUT, create_with, get, totals};
 
 const PAYLOAD_BYTES: usize = 2_000;
 const LONG_OUTAGE_TASKS: usize = 312;
@@ -70,6 +70,7 @@ struct Upgrade {
     completed: u64,
     /// The ids of tasks that nobody claims. Each step adds one.
     waiting: Vec<String>,
+    hashes: Hashes,
 }
 
 impl Upgrade {
@@ -83,12 +84,14 @@ impl Upgrade {
             cluster,
             completed: 0,
             waiting: Vec::new(),
+            hashes: Hashes::default(),
         };
         upgrade.under_load(async |_, _| {}).await;
         upgrade
     }
 
-    /// After the step, each member takes a snapshot and leads. Then the load ends, so that their states can be compared.
+    /// After the step, each member takes a snapshot and leads. Then the load ends, because earlier releases report
+    /// only the hash of their current state.
     async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster, &mut Work)) {
         let cluster = &mut self.cluster;
         let id = format!("waiting-{}", self.waiting.len());
@@ -106,6 +109,7 @@ impl Upgrade {
             cluster.snapshot(index).await.unwrap();
             catch_up(cluster, &work, cluster.make_leader(index)).await;
             advance(cluster, &mut work, 30).await;
+            self.hashes.compare(cluster).await.unwrap();
             // A leader serves reads from its own files.
             let client = cluster.client(&[index]);
             for id in &self.waiting {
@@ -120,12 +124,7 @@ impl Upgrade {
             totals(&cluster.client(&[0])).await,
             (self.completed, self.completed)
         );
-        let agree = async || {
-            let hash = async |index| cluster.raft(index).await.state_hash;
-            let first = hash(0).await;
-            !first.is_empty() && first == hash(1).await && first == hash(2).await
-        };
-        cluster.until_true("equal state hashes", agree).await;
+        self.hashes.compare_idle(cluster).await.unwrap();
     }
 
     async fn restart(&mut self, index: usize, binary: &str, outage: Outage) {
@@ -152,6 +151,18 @@ impl Upgrade {
             self.restart(index, binary, Outage::Long).await;
             assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
         }
+    }
+
+    /// Keeps the load on until recent hashes have been compared, which a short test may not have done.
+    async fn until_recent_hashes_match(&mut self) {
+        let matched = async {
+            while self.hashes.recent_matches == 0 {
+                self.under_load(async |_, _| {}).await;
+            }
+        };
+        let limit = Duration::from_millis(STATE_HASH_INTERVAL_MS) + TIMEOUT;
+        let matched = timeout(limit, matched).await;
+        matched.expect("members report recent hashes at equal indexes");
     }
 
     async fn finalize(&mut self) {
@@ -226,7 +237,8 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     upgrade.finalize().await;
 }
 
-/// Holds the level of the earlier binary, goes back to that binary, upgrades again and finalizes.
+/// Holds the level of the earlier binary, goes back to that binary, upgrades again, and finalizes if there is a later
+/// level.
 async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
     let earlier = std::env::var(variable).unwrap();
     let mut upgrade = Upgrade::start(&earlier).await;
@@ -236,6 +248,10 @@ async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
     }
     for binary in [TASKSTORE, &earlier, TASKSTORE] {
         upgrade.roll(binary, level).await;
+    }
+    upgrade.until_recent_hashes_match().await;
+    if Level(level) == feature_level_known() {
+        return;
     }
     upgrade.finalize().await;
 
@@ -263,4 +279,10 @@ async fn an_upgrade_from_level_7_can_be_reverted_until_it_is_finalized() {
 #[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_8 names"]
 async fn an_upgrade_from_level_8_can_be_reverted_until_it_is_finalized() {
     upgrade_revert_and_finalize("TASKSTORE_LEVEL_8", 8).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_9 names"]
+async fn an_upgrade_from_level_9_can_be_reverted_until_it_is_finalized() {
+    upgrade_revert_and_finalize("TASKSTORE_LEVEL_9", 9).await;
 }

@@ -1,7 +1,7 @@
 //! Checks the behaviour that earlier programs rely on, in both ways to upgrade: the previous release's client tests
 //! run against today's clients and store, and the clients of earlier releases against today's store.
 
-use crate::build::baseline::{self, Baseline, LEVEL_7};
+use crate::build::baseline::{self, Baseline, LEVEL_7, LEVEL_8};
 use crate::build::cargo::{NODE, compile, harness, workspace};
 use crate::build::go::go;
 use crate::build::python::{self, PACKAGE as PYTHON};
@@ -41,28 +41,12 @@ const CASES_SAMPLE: [&str; 3] = [
 ];
 
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
-const OUTDATED: [[&str; 3]; 4] = [
+const OUTDATED: [[&str; 3]; 1] = [
     // An earlier client does not call the operations that were added since.
     [
         "conformance/cases/test_calls.py",
         "called == offered",
         "called <= offered",
-    ],
-    // Parallel steps may follow other steps.
-    [
-        "python/tests/test_workflows.py",
-        r#"with pytest.raises(ValueError, match="must come first"):"#,
-        "if True:",
-    ],
-    [
-        "typescript/test/workflow.test.ts",
-        "assert.throws(() => chain(",
-        "assert.doesNotThrow(() => chain(",
-    ],
-    [
-        "go/workflows_test.go",
-        "must come first",
-        "end with a single step",
     ],
 ];
 
@@ -74,7 +58,7 @@ pub async fn check(is_sample: bool) -> Result<()> {
         python: python::tools().await?,
         is_sample,
     };
-    for release in [&LEVEL_7, previous] {
+    for release in [&LEVEL_7, &LEVEL_8, previous] {
         today.reject_half_a_batch(release).await?;
         if !is_sample || release.commit == previous.commit {
             let title = format!("The installed clients of {:.8}", release.commit);

@@ -1,7 +1,7 @@
 //! Compares the public Rust crates with cargo-semver-checks. Each crate's manifest lists the lints that the promise
 //! excludes.
 
-use crate::build::baseline::{Baseline, LEVEL_6, LEVEL_7, LEVEL_8};
+use crate::build::baseline::{Baseline, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9};
 use crate::build::cargo::workspace;
 use crate::build::tools;
 use crate::process::{output, program};
@@ -10,7 +10,7 @@ use anyhow::Result;
 
 /// The tool takes an item that has moved to another crate for a removed one. So a crate is compared only with the
 /// releases since its items last moved.
-const CRATES: [(Baseline, &[&str]); 3] = [
+const CRATES: [(Baseline, &[&str]); 4] = [
     (LEVEL_6, &["taskstore-proto"]),
     (
         LEVEL_7,
@@ -18,6 +18,10 @@ const CRATES: [(Baseline, &[&str]); 3] = [
     ),
     (
         LEVEL_8,
+        &["taskstore-proto", "taskstore-wire", "taskstore-client"],
+    ),
+    (
+        LEVEL_9,
         &["taskstore-proto", "taskstore-wire", "taskstore-client"],
     ),
 ];

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use state::model::{Feature, Level};
 
 use super::Cluster;
 
@@ -15,29 +16,33 @@ pub struct Hashes {
 }
 
 impl Hashes {
-    /// Fails on any difference at an equal index. Returns whether all members have applied the same entries.
+    /// Fails on any difference at an equal index. Returns whether all members have the same index and hash.
     pub async fn compare(&mut self, cluster: &Cluster) -> Result<bool> {
         let mut applied = Vec::new();
         for member in 0..cluster.members.len() {
-            let raft = cluster.raft(member).await;
+            let status = cluster.status(member).await;
+            let raft = status.raft.context("the member does not run Raft")?;
             for recent in raft.recent_hashes {
                 let first = self.record(member, recent.index, recent.hash)?;
                 self.recent_matches += usize::from(first != member);
             }
-            self.record(member, raft.applied_index, raft.state_hash)?;
-            applied.push(raft.applied_index);
+            // Releases without checkpoints read the index and the hash at different moments.
+            if Level(status.feature_level_max).has(Feature::Checkpoints) {
+                self.record(member, raft.applied_index, raft.state_hash.clone())?;
+            }
+            applied.push((raft.applied_index, raft.state_hash));
         }
-        Ok(applied.iter().all(|index| *index == applied[0]))
+        Ok(applied.iter().all(|pair| *pair == applied[0]))
     }
 
     /// Compares until all members have applied the same entries.
     pub async fn compare_idle(&mut self, cluster: &Cluster) -> Result<()> {
         let attempt = async || {
             let compared = self.compare(cluster).await;
-            ensure!(!matches!(compared, Ok(false)), "a member lags");
+            ensure!(!matches!(compared, Ok(false)), "a member lags or differs");
             Ok(compared.map(drop))
         };
-        cluster.wait("equal applied indexes", attempt).await?
+        cluster.wait("equal state hashes", attempt).await?
     }
 
     /// Returns the first member that reported this index.

@@ -63,7 +63,7 @@ async fn take_over(variable: &str, promotion: Promotion) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binaries that TASKSTORE_LEVEL_6 to TASKSTORE_LEVEL_8 name"]
+#[ignore = "cargo verify upgrade runs this with the binaries that TASKSTORE_LEVEL_6 to TASKSTORE_LEVEL_9 name"]
 async fn the_stores_of_earlier_releases_are_recovered_and_switched_over() {
     let promotions =
         |variable| [Promotion::Recovery, Promotion::Switchover].map(|it| take_over(variable, it));
@@ -71,6 +71,7 @@ async fn the_stores_of_earlier_releases_are_recovered_and_switched_over() {
         "TASKSTORE_LEVEL_6",
         "TASKSTORE_LEVEL_7",
         "TASKSTORE_LEVEL_8",
+        "TASKSTORE_LEVEL_9",
     ]
     .into_iter()
     .flat_map(promotions);
