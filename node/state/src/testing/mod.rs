@@ -20,9 +20,9 @@ use crate::query::{Search, Selection, TaskFilter, TaskPage, collect};
 
 mod commands;
 pub mod golden;
+pub mod random;
 pub mod records;
 mod reloaded;
-#[cfg(test)]
 pub(crate) mod variants;
 
 pub use commands::*;
@@ -177,14 +177,18 @@ impl World {
         world
     }
 
-    pub fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
-        self.index += 1;
-        let at = LogPosition::new(self.incarnation, self.index);
-        let entry = Entry {
+    pub fn entry(&self, commands: Vec<Command>) -> Entry {
+        Entry {
             lease_time_ms: self.lease_time_ms,
             wall_time_ms: self.wall_time_ms,
             commands,
-        };
+        }
+    }
+
+    pub fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
+        self.index += 1;
+        let at = LogPosition::new(self.incarnation, self.index);
+        let entry = self.entry(commands);
         let mut effects = Vec::new();
         let outcomes = self
             .state
@@ -300,7 +304,10 @@ impl World {
 
     /// Checks that the state equals its reloaded copy, and that exactly the tasks that can still run have payloads.
     pub fn check(&self) {
-        assert_equals_reloaded(&self.state);
+        self.check_and_reload();
+    }
+
+    fn check_and_reload(&self) -> State {
         let expected = self.state.tables().payloads();
         assert!(
             expected
@@ -311,5 +318,6 @@ impl World {
             self.state.payload_bytes(),
             self.payloads.values().map(|p| p.len() as u64).sum::<u64>()
         );
+        assert_equals_reloaded(&self.state)
     }
 }

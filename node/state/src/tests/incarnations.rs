@@ -2,9 +2,14 @@
 
 use proptest::prelude::*;
 
+use super::history::check;
 use super::*;
 use crate::commands::ReserveMembers;
 use crate::model::{Rejection, TaskRow, TaskState};
+use crate::testing::random::Topic::{
+    Actions, ClockJumps, Delays, Extends, StaleLeases, UniqueKeys, Upgrades,
+};
+use crate::testing::random::{Choices, Generator, Topics};
 
 const NEW_MEMBER: u64 = (2 << 32) + 7;
 
@@ -150,19 +155,35 @@ fn but_for_the_lease(row: &TaskRow) -> TaskRow {
     row
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, ..ProptestConfig::default() })]
-
-    #[test]
-    fn a_rewrite_changes_nothing_else_and_everything_after_it_is_greater(
-        before in prop::collection::vec(super::model::history::plain_step(), 1..60),
-        after in prop::collection::vec(super::model::history::plain_step(), 1..30),
-    ) {
+#[test]
+fn a_rewrite_changes_nothing_else_and_everything_after_it_is_greater() {
+    check("a_rewrite_changes_nothing_else", 200, 90, |history| {
+        let start = history.start();
+        let plain = [
+            Delays,
+            Extends,
+            StaleLeases,
+            ClockJumps,
+            Upgrades,
+            Actions,
+            UniqueKeys,
+        ];
+        let generator = Generator {
+            topics: Topics::random(&start).only(&plain),
+            home: "ns",
+        };
+        let apply = |world: &mut World, entries: &[Choices]| {
+            for choices in entries {
+                let commands = generator.entry(choices, world);
+                world.apply(commands);
+            }
+        };
+        let entries = Vec::from_iter(history.entries());
+        let (before, after) = entries.split_at(entries.len() * 2 / 3);
         let mut world = World::new();
         world.state.note_members([1 << 32 | 3]);
         world.reserve("scale");
-        let mut last_claim = world.index;
-        super::model::history::apply_steps(&mut world, &before, &mut last_claim);
+        apply(&mut world, before);
         let tables = world.state.tables().clone();
         world.rewrite();
         world.check();
@@ -191,11 +212,12 @@ proptest! {
         let (hash, index) = (world.state.hash(), world.index);
         world.state = reload(&world.state);
         prop_assert_eq!(world.state.hash(), hash);
-        super::model::history::apply_steps(&mut world, &after, &mut last_claim);
+        apply(&mut world, after);
         for row in world.state.tables().tasks.values() {
             let is_new = row.history().token > Token::new(2, index).0;
             prop_assert!(is_new || row.state() != TaskState::Running);
         }
         prop_assert!(world.state.tables().meta.revision > meta.revision);
-    }
+        Ok(())
+    });
 }

@@ -7,7 +7,6 @@
 mod claim;
 mod create;
 mod groups;
-pub mod history;
 mod outcome;
 mod properties;
 mod settle;
@@ -188,7 +187,9 @@ impl Model {
                 let tasks = tasks.map(|new| self.create(&create.queue, new, &Default::default()));
                 Expected::Created(tasks.collect())
             }
-            Command::CreateUnique(create) | Command::CreateTasks(create) => {
+            Command::CreateUnique(create)
+            | Command::CreateLinked(create)
+            | Command::CreateTasks(create) => {
                 let tasks = create.tasks.iter();
                 let tasks = tasks.map(|new| self.create(&create.queue, &new.task, &new.options));
                 Expected::Created(tasks.collect())

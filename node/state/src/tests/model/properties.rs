@@ -2,57 +2,76 @@
 
 use std::collections::BTreeMap;
 
-use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::{RngSeed, TestRunner};
 use taskstore_proto::v1;
 
-use super::history::{
-    QUEUES, Step, featured_step, has_claimed, plain_step, settings, takeover_step, workflow_step,
-};
 use super::outcome::Expected;
-use super::{Model, Takeover, Task};
+use super::{Model, Task};
 use crate::State;
 use crate::commands::{Action, Command, Entry, Target};
 use crate::model::{Level, Limits, LogPosition, TaskState};
-use crate::testing::{World, action_of, create_of, creation, id, name, reload};
+use crate::testing::random::Topic::{self, *};
+use crate::testing::random::{Choices, Generator, QUEUES, Topics};
+use crate::testing::{World, action_of, configure_of, create_of, creation, id, name, reload};
+use crate::tests::history::{Checked, History, check};
 
-pub(super) type Checked = Result<(), TestCaseError>;
+/// What the model knows at every feature level.
+#[rustfmt::skip]
+const PLAIN: &[Topic] = &[Priorities, Delays, Extends, StaleLeases, ClockJumps, Upgrades, Actions, UniqueKeys];
+/// What it also knows at the latest level.
+#[rustfmt::skip]
+const FEATURED: &[Topic] = &[
+    BulkActions, Groups, Parents, Concurrency, RateLimits, Pauses, Crashes, Fifo, Timeouts, Expiration, Successors,
+    LengthLimits, Workflows, GroupRateLimits, FanOut, GroupOverrides,
+];
+
+/// Some of the topics that the model knows at the latest level, and the required ones.
+pub(super) fn featured(choices: &Choices, required: &[Topic]) -> Topics {
+    // The model has few topics, so it can take more of them at once.
+    let topics = [(); 2].map(|()| Topics::random(choices));
+    let is_chosen = |it: &&Topic| topics.iter().any(|all| all.has(**it));
+    let known = PLAIN.iter().chain(FEATURED).filter(is_chosen);
+    let topics: Topics = known.chain(required).copied().collect();
+    // It does not know which of several full queues rejects a transaction.
+    match topics.has(FanOut) {
+        true => topics.without(&[LengthLimits]),
+        false => topics,
+    }
+}
 
 #[test]
 fn plain_tasks_match_the_model_at_every_feature_level() {
-    let histories = vec(vec(plain_step(), 1..4), 1..60);
-    check("plain_tasks_match", histories, |entries| run(20, entries));
+    check("plain_tasks_match", 300, 60, |history| {
+        let start = history.start();
+        let topics = Topics::random(&start).only(PLAIN).with(&[Actions]);
+        let level = Level(1 + start.below(Level::LATEST.0 as usize) as u32);
+        run(history, &start, level, topics)
+    });
 }
 
 #[test]
 fn all_queue_features_together_match_the_model() {
-    let histories = (
-        settings(),
-        settings(),
-        vec(vec(featured_step(), 1..4), 1..60),
-    );
-    check("all_queue_features", histories, |(p, q, mut entries)| {
-        let level = Step::RaiseLevel(Level::LATEST.0);
-        entries.insert(0, vec![level, Step::Configure(0, p), Step::Configure(1, q)]);
-        run(24, entries)
+    check("all_queue_features", 400, 60, |history| {
+        let start = history.start();
+        let topics = featured(&start, &[Groups]).without(&[FanOut]);
+        let topics = topics.with(&[start.one_of(&[LengthLimits, Fifo, Concurrency])]);
+        run(history, &start, Level::LATEST, topics)
     });
 }
 
 #[test]
 fn workflows_match_the_model() {
-    let histories = (
-        prop_oneof![Just(18), Just(40)],
-        vec(vec(workflow_step(), 1..4), 1..60),
-    );
-    check(
-        "workflows_match",
-        histories,
-        |(payload_bytes, mut entries)| {
-            entries.insert(0, vec![Step::RaiseLevel(Level::LATEST.0)]);
-            run(payload_bytes, entries)
-        },
-    );
+    check("workflows_match", 400, 60, |history| {
+        let start = history.start();
+        let topics = Topics::random(&start).only(&[PLAIN, FEATURED].concat());
+        let topics = topics.with(&[Workflows, FanOut, Actions, BulkActions]);
+        run(
+            history,
+            &start,
+            Level::LATEST,
+            topics.without(&[LengthLimits]),
+        )
+    });
 }
 
 #[test]
@@ -73,8 +92,9 @@ fn a_parent_that_a_replacement_would_stop_makes_no_room_in_a_full_queue() {
         ..Default::default()
     };
     let mut pair = Pair::new(24);
-    let setup = [Step::RaiseLevel(Level::LATEST.0), Step::Configure(0, full)];
-    pair.apply_steps(&setup).unwrap();
+    let configure = Command::ConfigureQueue(configure_of(QUEUES[0], full));
+    pair.apply(vec![Command::SetLevel(Level::LATEST), configure])
+        .unwrap();
     pair.apply(create(vec![task("p", ""), task("c", "p")]))
         .unwrap();
     pair.apply(create(vec![task("c2", "")])).unwrap();
@@ -102,8 +122,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
     ];
     let act = |target, action| vec![Command::Act(action_of(target, action))];
     let mut pair = Pair::new(40);
-    pair.apply_steps(&[Step::RaiseLevel(Level::LATEST.0)])
-        .unwrap();
+    pair.apply(vec![Command::SetLevel(Level::LATEST)]).unwrap();
     pair.apply(vec![Command::CreateTasks(create_of(QUEUES[0], steps))])
         .unwrap();
     pair.apply(act(Target::Ids(vec![id("order")]), Action::Delete))
@@ -120,51 +139,25 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
 
 #[test]
 fn a_drain_and_a_seal_match_the_model() {
-    let histories = vec(vec(takeover_step(), 1..4), 1..40);
-    check("a_drain_and_a_seal", histories, |mut entries| {
-        entries.insert(
-            0,
-            vec![Step::RaiseLevel(Level::LATEST.0), Step::AllowTakeover(true)],
-        );
-        run(24, entries)
+    check("a_drain_and_a_seal", 300, 60, |history| {
+        let start = history.start();
+        run(
+            history,
+            &start,
+            Level::LATEST,
+            featured(&start, &[Topic::Takeover]),
+        )
     });
 }
 
-#[test]
-fn the_same_entries_give_the_same_hash_on_every_member() {
-    let histories = (vec(plain_step(), 1..60), 0..60usize);
-    check("the_same_entries_give", histories, |(steps, reload_at)| {
-        let (mut one, mut two) = (World::new(), World::new());
-        for (at, step) in steps.iter().enumerate() {
-            if at == reload_at {
-                two.state = reload(&two.state);
-            }
-            step.set_clocks(&mut one);
-            step.set_clocks(&mut two);
-            let command = step.command(&one, at as u64, 0);
-            prop_assert_eq!(one.apply(vec![command.clone()]), two.apply(vec![command]));
-            prop_assert_eq!(one.state.hash(), two.state.hash());
-        }
-        Ok(())
-    });
-}
-
-pub(super) fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> Checked) {
-    let mut runner = TestRunner::new(ProptestConfig {
-        cases: trials::count(400, 20_000),
-        max_shrink_iters: 4_000,
-        rng_seed: RngSeed::Fixed(trials::seed(&format!("--lib {test}"))),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    });
-    if let Err(failure) = runner.run(&histories, property) {
-        panic!("{failure}");
-    }
-}
-
-fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
-    let mut pair = Pair::new(payloads_bytes_max);
-    entries.iter().try_for_each(|steps| pair.apply_steps(steps))
+fn run(history: &History, start: &Choices, level: Level, topics: Topics) -> Checked {
+    let generator = Generator { topics, home: "ns" };
+    let mut pair = Pair::new(start.one_of(&[18, 24, 40]));
+    pair.is_verbose = history.is_verbose;
+    pair.apply(vec![Command::SetLevel(level)])?;
+    pair.apply(generator.setup(start, &pair.world))?;
+    let mut entries = history.entries();
+    entries.try_for_each(|choices| pair.apply_random(generator, &choices))
 }
 
 /// A state and the model of its namespace `ns`.
@@ -172,7 +165,8 @@ pub(super) struct Pair {
     pub world: World,
     pub model: Model,
     tokens: BTreeMap<u64, u64>,
-    last_claim: u64,
+    /// Prints each entry.
+    pub is_verbose: bool,
     /// How many tasks each queue offered after the last entry.
     pub claimable: [u64; QUEUES.len()],
 }
@@ -190,44 +184,31 @@ impl Pair {
             world: World::with(limits),
             model: Model::new(limits),
             tokens: BTreeMap::new(),
-            last_claim: 0,
+            is_verbose: false,
             claimable: [0; QUEUES.len()],
         }
     }
 
-    /// Applies the steps as one entry.
-    pub fn apply_steps(&mut self, steps: &[Step]) -> Checked {
-        for step in steps {
-            step.set_clocks(&mut self.world);
-            if let Step::Reload = step {
-                self.world.state = reload(&self.world.state);
-            }
+    /// Sometimes restarts from a snapshot first.
+    pub fn apply_random(&mut self, generator: Generator, choices: &Choices) -> Checked {
+        if choices.percent(4) {
+            self.world.state = reload(&self.world.state);
         }
-        let command =
-            |(position, step): (usize, &Step)| step.command(&self.world, self.last_claim, position);
-        let commands = steps.iter().enumerate().map(command).collect();
+        let commands = generator.entry(choices, &mut self.world);
         self.apply(commands)
     }
 
-    pub fn entry(&self, commands: Vec<Command>) -> Entry {
-        Entry {
-            lease_time_ms: self.world.lease_time_ms,
-            wall_time_ms: self.world.wall_time_ms,
-            commands,
-        }
-    }
-
     pub fn apply(&mut self, commands: Vec<Command>) -> Checked {
-        let entry = self.entry(commands);
+        let entry = self.world.entry(commands);
+        if self.is_verbose {
+            println!("{}: {entry:?}", self.world.index + 1);
+        }
         let Pair { world, model, .. } = self;
         check_timers(world, model, &entry)?;
         world.state.take_ready_queues();
 
         let outcomes = world.apply(entry.commands.clone());
         let expected = model.apply(LogPosition::new(1, world.index), &entry, &outcomes);
-        if outcomes.iter().any(has_claimed) {
-            self.last_claim = world.index;
-        }
         prop_assert_eq!(
             Vec::from_iter(outcomes.into_iter().map(Expected::from)),
             expected
@@ -253,7 +234,7 @@ impl Pair {
 /// succeed, a deadline must have passed.
 fn check_timers(world: &World, model: &Model, entry: &Entry) -> Checked {
     let is_same_time = (entry.lease_time_ms, entry.wall_time_ms) == (model.lease, model.wall);
-    if is_same_time || model.takeover == Takeover::Sealed {
+    if is_same_time || model.takeover == super::Takeover::Sealed {
         return Ok(());
     }
     let mut later = model.clone();

@@ -1,58 +1,35 @@
 //! Random histories with splits. The model knows only `ns`, which must behave the same whatever happens to the other
 //! namespaces and whichever store it is in.
 
-use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::sample::select;
 
 use super::Takeover;
-use super::history::{Step, featured_step};
-use super::properties::{Checked, Pair, check};
+use super::properties::{Pair, featured};
 use crate::State;
 use crate::commands::{Command, Drain, Outcome, ScheduleChange};
 use crate::format::Row;
 use crate::model::{
-    Level, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase, WriteOutcome, WriteRow,
+    Level, LogPosition, Namespaces, QueueId, Split, TakeoverPhase, WriteOutcome, WriteRow,
 };
-use crate::testing::records::{acquire, delete, put, put_for, write};
-use crate::testing::{START_MS, World, name, reload};
-use crate::tests::schedules::{hourly, set};
+use crate::testing::random::{Choices, Generator, Topic, Topics};
+use crate::testing::{World, name, reload};
+use crate::tests::history::{Checked, check};
+use crate::tests::takeover;
 
 const NAMESPACES: [&str; 3] = ["ns", "eu-1", "eu-2"];
 /// The modelled namespace never shares a drain, whose end would then depend on the others.
 const PATTERNS: [&str; 5] = ["ns", "n*", "eu-1", "eu-2", "eu-*"];
 
-#[derive(Debug, Clone)]
-enum Event {
-    /// An entry in `ns`.
-    Entry(Vec<Step>),
-    Elsewhere(&'static str, Step),
-    /// Changes a record or a schedule.
-    Row(&'static str, u8),
-    /// Ends the current drain instead, if there is one.
-    Split(&'static str, u64),
-    Delete(&'static str),
-}
-
-fn event() -> impl Strategy<Value = Event> {
-    let others = || select(&NAMESPACES[1..]);
-    prop_oneof![
-        10 => vec(featured_step(), 1..4).prop_map(Event::Entry),
-        10 => (others(), featured_step()).prop_map(|(name, step)| Event::Elsewhere(name, step)),
-        4 => (select(&NAMESPACES), 0..5u8).prop_map(|(name, kind)| Event::Row(name, kind)),
-        2 => (select(&PATTERNS), select(&[0, 1_000, 60_000])).prop_map(|(it, ms)| Event::Split(it, ms)),
-        1 => others().prop_map(Event::Delete),
-    ]
-}
-
 #[test]
 fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
-    check("each_side_of_a_split", vec(event(), 1..60), |events| {
+    check("each_side_of_a_split", 300, 60, |history| {
+        let topics = featured(&history.start(), &[]);
         let mut pair = Pair::new(1 << 20);
-        pair.apply_steps(&[Step::RaiseLevel(Level::LATEST.0), Step::AllowTakeover(true)])?;
-        for event in events {
+        pair.is_verbose = history.is_verbose;
+        pair.apply(vec![Command::SetLevel(Level::LATEST), takeover::allow("u")])?;
+        for choices in history.entries() {
             let before = pair.world.state.last_successor_record();
-            apply(&mut pair, event)?;
+            apply(&mut pair, topics, &choices)?;
             if pair.world.state.last_successor_record() > before {
                 promote(&mut pair)?;
             }
@@ -61,31 +38,50 @@ fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
     });
 }
 
-fn apply(pair: &mut Pair, event: Event) -> Checked {
-    let world = &pair.world;
-    let (namespace, command) = match event {
-        Event::Entry(steps) => return pair.apply_steps(&steps),
-        Event::Elsewhere(namespace, step) => (namespace, step.command(world, 0, 0)),
-        Event::Row(namespace, kind) => (namespace, row_command(world.index, kind)),
-        Event::Delete(namespace) => {
-            let had_moved = world.state.ownership_or_all().split_of(&name(namespace));
-            let outcome = unmodelled(pair, Command::DeleteNamespace(name(namespace)))?;
-            let is_gone = outcome == Outcome::NamespaceDeleted(Ok(true));
-            prop_assert_eq!(is_gone, had_moved.is_some());
-            prop_assert!(!is_gone || rows(&pair.world.state, namespace).is_empty());
-            return Ok(());
+fn apply(pair: &mut Pair, topics: Topics, choices: &Choices) -> Checked {
+    let (world, other) = (&pair.world, choices.one_of(&NAMESPACES[1..]));
+    let of_rows = topics.with(&[Topic::Records, Topic::Schedules]);
+    let draw = |topics, home| Generator { topics, home }.command(choices, world, 0);
+    let (namespace, command) = match choices.below(27) {
+        0..10 => return pair.apply_random(Generator { topics, home: "ns" }, choices),
+        10..20 => (other, draw(of_rows, other)),
+        // The model has neither records nor schedules, but they must move with their namespace.
+        20..24 => {
+            let topics = Topics::default().with(&[Topic::Records, Topic::Schedules]);
+            let is_row = |it: &Command| {
+                matches!(
+                    it,
+                    Command::Write(_) | Command::Schedule(ScheduleChange::Set(_))
+                )
+            };
+            let mut commands = std::iter::repeat_with(|| draw(topics, "ns"));
+            ("ns", commands.find(is_row).unwrap())
         }
-        Event::Split(pattern, drain_ms) => {
-            let drain = next_drain(world, pattern, drain_ms);
+        // This ends the current drain instead, if there is one.
+        24..26 => {
+            let drain_ms = choices.one_of(&[0, 1_000, 60_000]);
+            let drain = next_drain(world, choices.one_of(&PATTERNS), drain_ms);
             return match drain.namespaces.covers(&name("ns")) {
                 true => pair.apply(vec![Command::Drain(drain)]),
                 false => unmodelled(pair, Command::Drain(drain)).map(drop),
             };
         }
+        _ => {
+            let had_moved = world.state.ownership_or_all().split_of(&name(other));
+            let outcome = unmodelled(pair, Command::DeleteNamespace(name(other)))?;
+            let is_gone = outcome == Outcome::NamespaceDeleted(Ok(true));
+            prop_assert_eq!(is_gone, had_moved.is_some());
+            prop_assert!(!is_gone || rows(&pair.world.state, other).is_empty());
+            return Ok(());
+        }
     };
-    let Some(command) = move_to(command, name(namespace)) else {
+    // A tick may create tasks in any namespace.
+    if matches!(
+        command,
+        Command::Tick | Command::Schedule(ScheduleChange::TickAll(_))
+    ) {
         return Ok(());
-    };
+    }
     let is_owned = world.state.check_owner(&name(namespace)).is_ok();
     prop_assert_eq!(unmodelled(pair, command)? != Outcome::Sealed, is_owned);
     Ok(())
@@ -93,9 +89,12 @@ fn apply(pair: &mut Pair, event: Event) -> Checked {
 
 /// To the model, such a command only passes time and uses up sequence numbers.
 fn unmodelled(pair: &mut Pair, command: Command) -> Result<Outcome, TestCaseError> {
+    if pair.is_verbose {
+        println!("{}: {command:?}", pair.world.index + 1);
+    }
     let outcome = pair.world.one(command);
     let at = LogPosition::new(1, pair.world.index);
-    let tick = pair.entry(vec![Command::Tick]);
+    let tick = pair.world.entry(vec![Command::Tick]);
     pair.model.apply(at, &tick, &[Outcome::Done]);
     pair.model.last_seq = pair.world.state.tables().meta.last_seq;
     pair.compare().map(|()| outcome)
@@ -112,33 +111,6 @@ fn next_drain(world: &World, pattern: &str, drain_ms: u64) -> Drain {
         record: world.state.last_successor_record() + 1,
         namespaces,
     }
-}
-
-fn row_command(index: u64, kind: u8) -> Command {
-    let effect = match kind {
-        0 => put("a", "v"),
-        1 => put_for("b", "v", 2_000),
-        2 => delete("a"),
-        3 => acquire("c", "holder", true),
-        _ => return set("s", hourly(""), START_MS),
-    };
-    Command::Write(write(&format!("r{index}"), Vec::new(), vec![effect]))
-}
-
-/// Returns `None` for a command without a namespace.
-fn move_to(mut command: Command, namespace: Name) -> Option<Command> {
-    *match &mut command {
-        Command::CreateTasks(create) => &mut create.namespace,
-        Command::Claim(claim) => &mut claim.namespace,
-        Command::Settle(settles) => &mut settles[0].lease.namespace,
-        Command::Extend(extend) => &mut extend.lease.namespace,
-        Command::Act(act) => &mut act.namespace,
-        Command::Write(write) => &mut write.namespace,
-        Command::ConfigureQueue(set) => &mut set.namespace,
-        Command::Schedule(ScheduleChange::Set(set)) => &mut set.namespace,
-        _ => return None,
-    } = namespace;
-    Some(command)
 }
 
 /// Starts the successor of the split that was just sealed, and continues in the store that has `ns`.

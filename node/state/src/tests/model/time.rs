@@ -54,7 +54,10 @@ impl Model {
         let (most, wait) = match self.level {
             ..2 => (5, 0),
             2.. => (
-                task.attempts_max.max(5),
+                match self.queue(&task.queue).settings.crashes_max {
+                    0 => task.attempts_max.max(5),
+                    max => max,
+                },
                 back_off_ms(task.abandonments, task.seq),
             ),
         };

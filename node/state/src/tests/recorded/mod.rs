@@ -5,13 +5,11 @@
 
 use super::*;
 use crate::commands::TaskFilter;
-use crate::model::{Key, Level, TaskState};
+use crate::model::{Level, TaskState};
+use crate::testing::random::{Choices, Generator, Topic, Topics};
 
 mod coverage;
-mod player;
 mod script;
-
-use self::player::Player;
 
 /// One logged entry: its bytes, and half of the state hash after it.
 type Recorded = (Vec<u8>, u64);
@@ -60,6 +58,7 @@ fn half_hash(state: &State) -> u64 {
 
 #[test]
 fn recorded_logs_replay_to_the_same_hashes() {
+    let offset = trials::seed("--lib recorded_logs_replay");
     for (level, log) in (1..).zip(LOGS) {
         let log: Vec<Recorded> = postcard::from_bytes(log).expect("a recorded log");
         let mut state = State::with_limits(limits());
@@ -71,6 +70,9 @@ fn recorded_logs_replay_to_the_same_hashes() {
             let at = LogPosition::new(1, position as u64 + 1);
             state.apply(at, entry, &mut effects).expect("a known level");
             assert_eq!(half_hash(&state), hash, "level {level}, entry {position}");
+            if (position as u64 + offset).is_multiple_of(trials::count(25, 1)) {
+                assert_equals_reloaded(&state);
+            }
         }
         assert!(commands > 5_000, "{commands} commands at level {level}");
         if level == 6 {
@@ -106,56 +108,55 @@ fn recorded_logs_cover_the_features_of_their_levels() {
 /// The variable that names a file to record the newest level's log in, once, for its first release.
 const RECORD: &str = "TASKSTORE_RECORD";
 
-/// Applies random entries, starting at the level below. The hash and indexes must always match the rows, so that a
-/// member that loads a snapshot behaves like the others.
-fn play(seed: u64, entries: u32, check: fn(&World)) -> Vec<Recorded> {
-    let mut world = World::with(limits());
-    let mut player = Player::new(seed);
-    let log = (0..entries).map(|round| {
-        // A namespace that has moved rejects all further commands, so the busy ones move last.
-        player.movable = match round * 100 / entries {
-            ..80 => &["x2", "x3", "x1*"],
-            80..95 => &["x*", "b"],
-            95.. => &["*"],
+const ENTRIES: u32 = 6_000;
+
+/// Applies random entries, starting at the level below. The topics change often, so that one log has them all.
+fn play(seed: u64, check: fn(&World)) -> Vec<Recorded> {
+    let (mut world, choices) = (World::with(limits()), Choices::of_seed(seed));
+    let mut topics = Topics::default();
+    let log = (0..ENTRIES).map(|round| {
+        if round % 60 == 0 {
+            let rare = [Topic::Upgrades, Topic::Takeover, Topic::Splits];
+            topics = Topics::random(&choices).without(&rare);
+        }
+        // A namespace that has moved rejects all further commands, so takeovers come last.
+        let topics = match round * 100 / ENTRIES {
+            ..90 => topics,
+            90.. => topics.with(&[Topic::Takeover, Topic::Splits, Topic::Namespaces]),
         };
-        player.is_focused = (20..50).contains(&(round * 100 / entries));
-        let mut commands = player.entry(&mut world);
+        let mut commands = Generator { topics, home: "a" }.entry(&choices, &mut world);
         match round {
             0 => commands.push(Command::SetLevel(Level(Level::LATEST.0 - 1))),
             1 => commands.push(script::setup()),
-            _ if round == entries / 10 => commands.push(Command::SetLevel(Level::LATEST)),
-            _ if let Some(step) = round.checked_sub(entries / 5) => {
+            _ if round == ENTRIES / 10 => commands.push(Command::SetLevel(Level::LATEST)),
+            _ if let Some(step) = round.checked_sub(ENTRIES / 5) => {
                 commands = script::entry(step, &world).unwrap_or(commands)
             }
             _ => {}
         }
-        let entry = Entry {
-            lease_time_ms: world.lease_time_ms,
-            wall_time_ms: world.wall_time_ms,
-            commands: commands.clone(),
-        };
-        player.hear(&world.apply(commands));
+        let entry = postcard::to_stdvec(&world.entry(commands.clone())).expect("plain values");
+        world.apply(commands);
         check(&world);
-        let entry = postcard::to_stdvec(&entry).expect("plain values");
         (entry, half_hash(&world.state))
     });
     log.collect()
 }
 
+/// Shows that the generator reaches the rare paths, and records the log of a new level.
 #[test]
-fn random_entries_leave_a_state_that_can_be_loaded() {
-    let seed = trials::seed("--lib random_entries_leave");
-    for seed in seed..seed + trials::count(2, 200) {
-        play(seed, 400, World::check);
-    }
+fn random_entries_cover_the_features_of_the_latest_level() {
+    let seed = trials::seed("--lib random_entries_cover");
+    // The checks take most of the time, so the search goes without them.
+    let covers = |seed: &u64| {
+        let missing = coverage::missing(&play(*seed, |_| {}), Level::LATEST);
+        println!("seed {seed} misses {missing:?}");
+        missing.is_empty()
+    };
+    let seed = (seed..seed + 20)
+        .find(covers)
+        .expect("a log that covers every feature");
     if let Ok(file) = std::env::var(RECORD) {
-        // The checks take most of the time, so the search goes without them.
-        let covers =
-            |seed: &u64| coverage::missing(&play(*seed, 3_000, |_| {}), Level::LATEST).is_empty();
-        let seed = (seed..seed + 20)
-            .find(covers)
-            .expect("a log that covers every feature");
-        let log = postcard::to_stdvec(&play(seed, 3_000, World::check)).expect("plain values");
+        let log = postcard::to_stdvec(&play(seed, World::check)).expect("plain values");
         std::fs::write(file, log).expect("the file can be written");
     }
 }

@@ -1,0 +1,24 @@
+//! Random log entries, for the model tests, the comparison with reloaded states, recorded logs and the fuzzer.
+//!
+//! Nothing can be left out by accident. Messages are built without defaults, and enums with `any_variant!`, so a new
+//! setting, field, command or action does not compile until it is generated here.
+//!
+//! A run uses only some [`Topics`]. With all of them at once, pauses, limits and deletes would keep most tasks from
+//! getting far.
+
+mod actions;
+mod choices;
+mod commands;
+mod creates;
+mod leases;
+mod run;
+mod schedules;
+mod settings;
+mod store;
+mod topics;
+mod transactions;
+
+pub use self::choices::Choices;
+pub use self::commands::{Generator, QUEUES};
+pub use self::run::Run;
+pub use self::topics::{Topic, Topics};
