@@ -1,4 +1,4 @@
-//! Coverage-guided fuzzing of our own parsers.
+//! Coverage-guided fuzzing of our own parsers, and of the state machine.
 //!
 //! A target may reject any input. It must not panic, hang or allocate without limit, and what it accepts must survive a
 //! round trip. Targets recompute checksums, because no mutation would get past them.

@@ -16,7 +16,7 @@ use crate::{TARGETS, Target};
 /// With this variable, the binary is a plain libFuzzer binary for that target.
 const TARGET: &str = "TASKSTORE_FUZZ";
 
-/// Fuzz the parsers
+/// Fuzz the parsers and the state machine
 #[derive(Parser)]
 struct Options {
     /// Targets to fuzz [default: all]

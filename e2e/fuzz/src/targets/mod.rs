@@ -2,6 +2,8 @@
 
 mod call_stream;
 mod checkpoint;
+#[cfg(feature = "testing")]
+mod commands;
 mod cron;
 mod delta;
 mod error_text;
@@ -27,14 +29,15 @@ use storage::codec::{get_entry, put_entry};
 use storage::types::Entry;
 
 macro_rules! targets {
-    ($($name:ident)+) => {
-        &[$(Target { name: stringify!($name), seeds: $name::seeds, run: $name::run }),+]
+    ($($(#[$condition:meta])? $name:ident)+) => {
+        &[$($(#[$condition])? Target { name: stringify!($name), seeds: $name::seeds, run: $name::run }),+]
     };
 }
 
 pub static TARGETS: &[Target] = targets! {
     log_frame snapshot checkpoint payload_file segment peer_frame call_stream json page_token cron
     error_text delta http_route id_token provider_keys name_record size
+    #[cfg(feature = "testing")] commands
 };
 
 /// Compares the second encoding with the first, because the input need not be canonical.
