@@ -64,6 +64,27 @@ const WaitRate Wait = "RATE"
 // Other tasks are ahead in the queue.
 const WaitTurn Wait = "TURN"
 
+// WorkflowStatus is a workflow's status. A newer store may report other values.
+type WorkflowStatus string
+
+// Unfinished, with a step that is retrying or dead-lettered.
+const WorkflowStatusFailing WorkflowStatus = "FAILING"
+
+// Unfinished.
+const WorkflowStatusRunning WorkflowStatus = "RUNNING"
+
+// It reached its end, and steps that always run have handled any failures.
+const WorkflowStatusCompleted WorkflowStatus = "COMPLETED"
+
+// A dead-lettered step awaits a redrive.
+const WorkflowStatusStuck WorkflowStatus = "STUCK"
+
+// Somebody cancelled a step.
+const WorkflowStatusCancelled WorkflowStatus = "CANCELLED"
+
+// It cannot resume.
+const WorkflowStatusFailed WorkflowStatus = "FAILED"
+
 // Options are the options of a new task. All are optional.
 type Options struct {
 	// Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new
@@ -743,6 +764,15 @@ type ListedWorkflow struct {
 
 	// The first 256 bytes of that step's error.
 	Error string
+
+	// What the workflow is doing, such as STUCK.
+	Status WorkflowStatus
+
+	// Id of a dead-lettered step, or else of a retrying one, if there is one.
+	FailingStep string
+
+	// The first 256 bytes of that step's error.
+	FailingError string
 }
 
 func readListedWorkflow(w *v1.ListedWorkflow) (m ListedWorkflow) {
@@ -756,6 +786,9 @@ func readListedWorkflow(w *v1.ListedWorkflow) (m ListedWorkflow) {
 	m.CreatedAt = time.Time(w.CreatedMs)
 	m.FailedStep = w.FailedStep
 	m.Error = w.Error
+	m.Status = WorkflowStatus(w.Status)
+	m.FailingStep = w.FailingStep
+	m.FailingError = w.FailingError
 	return m
 }
 

@@ -2683,6 +2683,10 @@ pub struct SettleResponse {
     pub state: i32,
     #[prost(uint64, tag = "2")]
     pub revision: u64,
+    /// Set by a cancel if other steps of the task's workflow can still run. To stop them too, cancel the workflow.
+    /// Requires feature level 10.
+    #[prost(bool, tag = "3")]
+    pub workflow_continues: bool,
 }
 impl ::prost::Name for SettleResponse {
     const NAME: &'static str = "SettleResponse";
@@ -2980,6 +2984,9 @@ pub struct CountResponse {
     /// finished after this count. 0 if the store cannot act on such a filter.
     #[prost(uint64, tag = "3")]
     pub before_ms: u64,
+    /// How many of them a delete would remove although a workflow still needs them.
+    #[prost(uint64, tag = "4")]
+    pub needed: u64,
 }
 impl ::prost::Name for CountResponse {
     const NAME: &'static str = "CountResponse";
@@ -3106,9 +3113,13 @@ pub struct ActResponse {
     /// True if the call ran out of time before it reached every matching task. Repeat it to continue.
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// Number of matching tasks that a delete by state and time alone has kept, because a workflow still needs them.
+    /// Number of matching tasks that a delete by filter has kept, because a workflow still needs them.
     #[prost(uint64, tag = "4")]
     pub spared: u64,
+    /// Number of tasks that a delete by filter has removed although a workflow still needed them. Requires feature level
+    /// 10.
+    #[prost(uint64, tag = "5")]
+    pub needed: u64,
 }
 impl ::prost::Name for ActResponse {
     const NAME: &'static str = "ActResponse";
@@ -3323,6 +3334,15 @@ pub struct Workflow {
     /// Empty on the last page.
     #[prost(string, tag = "5")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// What the workflow is doing, such as STUCK.
+    #[prost(enumeration = "WorkflowStatus", tag = "6")]
+    pub status: i32,
+    /// Id of a dead-lettered step, or else of a retrying one, if there is one.
+    #[prost(string, tag = "7")]
+    pub failing_step: ::prost::alloc::string::String,
+    /// The first 256 bytes of that step's error.
+    #[prost(string, tag = "8")]
+    pub failing_error: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Workflow {
     const NAME: &'static str = "Workflow";
@@ -3349,6 +3369,9 @@ pub struct ListWorkflowsRequest {
     /// The next_page_token of the previous page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
+    /// Only workflows with these statuses. Requires feature level 10.
+    #[prost(enumeration = "WorkflowStatus", repeated, tag = "5")]
+    pub statuses: ::prost::alloc::vec::Vec<i32>,
 }
 impl ::prost::Name for ListWorkflowsRequest {
     const NAME: &'static str = "ListWorkflowsRequest";
@@ -3401,6 +3424,15 @@ pub struct ListedWorkflow {
     /// The first 256 bytes of that step's error.
     #[prost(string, tag = "7")]
     pub error: ::prost::alloc::string::String,
+    /// What the workflow is doing, such as STUCK.
+    #[prost(enumeration = "WorkflowStatus", tag = "8")]
+    pub status: i32,
+    /// Id of a dead-lettered step, or else of a retrying one, if there is one.
+    #[prost(string, tag = "9")]
+    pub failing_step: ::prost::alloc::string::String,
+    /// The first 256 bytes of that step's error.
+    #[prost(string, tag = "10")]
+    pub failing_error: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ListedWorkflow {
     const NAME: &'static str = "ListedWorkflow";
@@ -3955,6 +3987,55 @@ impl Action {
             "ACTION_RUN" => Some(Self::Run),
             "ACTION_CANCEL" => Some(Self::Cancel),
             "ACTION_DELETE" => Some(Self::Delete),
+            _ => None,
+        }
+    }
+}
+/// What a workflow is doing. The first status that applies is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum WorkflowStatus {
+    /// The store does not report a status, as below feature level 10.
+    Unspecified = 0,
+    /// Unfinished, with a step that is retrying or dead-lettered.
+    Failing = 1,
+    /// Unfinished.
+    Running = 2,
+    /// It reached its end, and steps that always run have handled any failures.
+    Completed = 3,
+    /// A dead-lettered step awaits a redrive.
+    Stuck = 4,
+    /// Somebody cancelled a step.
+    Cancelled = 5,
+    /// It cannot resume.
+    Failed = 6,
+}
+impl WorkflowStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "WORKFLOW_STATUS_UNSPECIFIED",
+            Self::Failing => "WORKFLOW_STATUS_FAILING",
+            Self::Running => "WORKFLOW_STATUS_RUNNING",
+            Self::Completed => "WORKFLOW_STATUS_COMPLETED",
+            Self::Stuck => "WORKFLOW_STATUS_STUCK",
+            Self::Cancelled => "WORKFLOW_STATUS_CANCELLED",
+            Self::Failed => "WORKFLOW_STATUS_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WORKFLOW_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
+            "WORKFLOW_STATUS_FAILING" => Some(Self::Failing),
+            "WORKFLOW_STATUS_RUNNING" => Some(Self::Running),
+            "WORKFLOW_STATUS_COMPLETED" => Some(Self::Completed),
+            "WORKFLOW_STATUS_STUCK" => Some(Self::Stuck),
+            "WORKFLOW_STATUS_CANCELLED" => Some(Self::Cancelled),
+            "WORKFLOW_STATUS_FAILED" => Some(Self::Failed),
             _ => None,
         }
     }

@@ -34,9 +34,14 @@ const PUBLIC: [(&str, &str, &str); 15] = [
     ("Record", "Record", "is a key-value record."),
     ("Change", "Change", "is a record that was changed or deleted."),
 ];
-const ENUMS: [(&str, &str, &str); 2] = [
+const ENUMS: [(&str, &str, &str); 3] = [
     ("TaskState", "State", "is a task's state."),
     ("Wait", "Wait", "is why an unfinished task is not running."),
+    (
+        "WorkflowStatus",
+        "WorkflowStatus",
+        "is a workflow's status.",
+    ),
 ];
 /// The public messages that clients send.
 const SENT: [&str; 3] = ["GroupLimits", "NewTask", "QueueRules"];

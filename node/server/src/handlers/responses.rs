@@ -91,6 +91,7 @@ fn settle_response(settled: Settled) -> v1::SettleResponse {
     v1::SettleResponse {
         state: v1::TaskState::from(settled.state).into(),
         revision: settled.revision,
+        workflow_continues: false,
     }
 }
 
@@ -119,8 +120,8 @@ fn changed(outcome: Outcome) -> ApiResult<SettleItem> {
         Outcome::Written(result) => {
             let written = result.map_err(|failed| failed.rejection)?;
             Ok(SettleItem::Settled(v1::SettleResponse {
-                state: v1::TaskState::Unspecified.into(),
                 revision: written.revision,
+                ..Default::default()
             }))
         }
         other => Err(unexpected(&other)),
@@ -206,6 +207,7 @@ pub fn workflow(response: Response, query: &WorkflowQuery) -> ApiResult<v1::Work
             after_seq => page_token::encode_steps(after_seq, query),
         },
         steps: page.steps.tasks.into_iter().map(|view| view.task).collect(),
+        ..Default::default()
     })
 }
 

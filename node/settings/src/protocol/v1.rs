@@ -165,6 +165,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "SettleResponse", is_choice: false, about: "", fields: &[
         Field { name: "state", camel_name: "state", number: 1, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "New state of the task. Unspecified for a record's lease." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "workflow_continues", camel_name: "workflowContinues", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set by a cancel if other steps of the task's workflow can still run. To stop them too, cancel the workflow. Requires feature level 10." },
     ] },
     Message { name: "Settle", is_choice: true, about: "", fields: &[
         Field { name: "complete", camel_name: "complete", number: 1, within: None, kind: Kind::Message(15), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
@@ -229,6 +230,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "tasks", camel_name: "tasks", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "unfinished", camel_name: "unfinished", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "How many of them are unfinished." },
         Field { name: "before_ms", camel_name: "beforeMs", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds. With it as the filter's before_ms, an action spares tasks that were created, failed or finished after this count. 0 if the store cannot act on such a filter." },
+        Field { name: "needed", camel_name: "needed", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "How many of them a delete would remove although a workflow still needs them." },
     ] },
     Message { name: "ListFailuresRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -260,7 +262,8 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "results", camel_name: "results", number: 1, within: None, kind: Kind::Message(37), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "One result per id, in request order." },
         Field { name: "tasks", camel_name: "tasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks changed through the filter or the workflow." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "True if the call ran out of time before it reached every matching task. Repeat it to continue." },
-        Field { name: "spared", camel_name: "spared", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of matching tasks that a delete by state and time alone has kept, because a workflow still needs them." },
+        Field { name: "spared", camel_name: "spared", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of matching tasks that a delete by filter has kept, because a workflow still needs them." },
+        Field { name: "needed", camel_name: "needed", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks that a delete by filter has removed although a workflow still needed them. Requires feature level 10." },
     ] },
     Message { name: "ActResult", is_choice: true, about: "", fields: &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Message(18), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
@@ -312,12 +315,16 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "counts", camel_name: "counts", number: 3, within: None, kind: Kind::Message(46), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Number of retained steps in each state that has any." },
         Field { name: "steps", camel_name: "steps", number: 4, within: None, kind: Kind::Message(1), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Steps in creation order, in which a step comes before those that it waits for." },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
+        Field { name: "status", camel_name: "status", number: 6, within: None, kind: Kind::Name(Names { of_enum: "WORKFLOW_STATUS_", values: &[("UNSPECIFIED", 0), ("FAILING", 1), ("RUNNING", 2), ("COMPLETED", 3), ("STUCK", 4), ("CANCELLED", 5), ("FAILED", 6)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "What the workflow is doing, such as STUCK." },
+        Field { name: "failing_step", camel_name: "failingStep", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of a dead-lettered step, or else of a retrying one, if there is one." },
+        Field { name: "failing_error", camel_name: "failingError", number: 8, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The first 256 bytes of that step's error." },
     ] },
     Message { name: "ListWorkflowsRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "states", camel_name: "states", number: 2, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only workflows in these states: RUNNING, COMPLETED, DISCARDED (stopped at a dead letter) or CANCELLED." },
         Field { name: "page_size", camel_name: "pageSize", number: 3, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Page size; 0 means 100. At most 1,000." },
         Field { name: "page_token", camel_name: "pageToken", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
+        Field { name: "statuses", camel_name: "statuses", number: 5, within: None, kind: Kind::Name(Names { of_enum: "WORKFLOW_STATUS_", values: &[("UNSPECIFIED", 0), ("FAILING", 1), ("RUNNING", 2), ("COMPLETED", 3), ("STUCK", 4), ("CANCELLED", 5), ("FAILED", 6)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only workflows with these statuses. Requires feature level 10." },
     ] },
     Message { name: "ListWorkflowsResponse", is_choice: false, about: "", fields: &[
         Field { name: "workflows", camel_name: "workflows", number: 1, within: None, kind: Kind::Message(45), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -331,6 +338,9 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "created_ms", camel_name: "createdMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds at which the workflow was created." },
         Field { name: "failed_step", camel_name: "failedStep", number: 6, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of a dead-lettered step, if there is one." },
         Field { name: "error", camel_name: "error", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The first 256 bytes of that step's error." },
+        Field { name: "status", camel_name: "status", number: 8, within: None, kind: Kind::Name(Names { of_enum: "WORKFLOW_STATUS_", values: &[("UNSPECIFIED", 0), ("FAILING", 1), ("RUNNING", 2), ("COMPLETED", 3), ("STUCK", 4), ("CANCELLED", 5), ("FAILED", 6)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "What the workflow is doing, such as STUCK." },
+        Field { name: "failing_step", camel_name: "failingStep", number: 9, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of a dead-lettered step, or else of a retrying one, if there is one." },
+        Field { name: "failing_error", camel_name: "failingError", number: 10, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The first 256 bytes of that step's error." },
     ] },
     Message { name: "StepCount", is_choice: false, about: "", fields: &[
         Field { name: "state", camel_name: "state", number: 1, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },

@@ -82,6 +82,7 @@ impl ListWorkflows {
             created_ms: last.created_ms.0,
             failed_step: failed.map_or_else(String::new, |row| row.id.to_text()),
             error: error[..error.floor_char_boundary(ERROR_BYTES_MAX)].into(),
+            ..Default::default()
         })
     }
 }

@@ -255,8 +255,9 @@ type ReleaseRequest struct {
 }
 
 type SettleResponse struct {
-	State    Enum   `json:"state,omitzero"`
-	Revision uint64 `json:"revision,omitzero,string"`
+	State             Enum   `json:"state,omitzero"`
+	Revision          uint64 `json:"revision,omitzero,string"`
+	WorkflowContinues bool   `json:"workflow_continues,omitzero"`
 }
 
 type Settle struct {
@@ -334,6 +335,7 @@ type CountResponse struct {
 	Tasks      uint64 `json:"tasks,omitzero"`
 	Unfinished uint64 `json:"unfinished,omitzero"`
 	BeforeMs   Time   `json:"before_ms,omitzero"`
+	Needed     uint64 `json:"needed,omitzero"`
 }
 
 type ListFailuresRequest struct {
@@ -371,6 +373,7 @@ type ActResponse struct {
 	Tasks   uint64      `json:"tasks,omitzero"`
 	More    bool        `json:"more,omitzero"`
 	Spared  uint64      `json:"spared,omitzero"`
+	Needed  uint64      `json:"needed,omitzero"`
 }
 
 type ActResult struct {
@@ -428,6 +431,9 @@ type Workflow struct {
 	Counts        []StepCount `json:"counts,omitzero"`
 	Steps         []Task      `json:"steps,omitzero"`
 	NextPageToken string      `json:"next_page_token,omitzero"`
+	Status        Enum        `json:"status,omitzero"`
+	FailingStep   string      `json:"failing_step,omitzero"`
+	FailingError  string      `json:"failing_error,omitzero"`
 }
 
 type ListWorkflowsRequest struct {
@@ -435,6 +441,7 @@ type ListWorkflowsRequest struct {
 	States    []Enum `json:"states,omitzero"`
 	PageSize  int    `json:"page_size,omitzero"`
 	PageToken string `json:"page_token,omitzero"`
+	Statuses  []Enum `json:"statuses,omitzero"`
 }
 
 type ListWorkflowsResponse struct {
@@ -443,13 +450,16 @@ type ListWorkflowsResponse struct {
 }
 
 type ListedWorkflow struct {
-	ID         string      `json:"id,omitzero"`
-	Queue      string      `json:"queue,omitzero"`
-	State      Enum        `json:"state,omitzero"`
-	Counts     []StepCount `json:"counts,omitzero"`
-	CreatedMs  Time        `json:"created_ms,omitzero"`
-	FailedStep string      `json:"failed_step,omitzero"`
-	Error      string      `json:"error,omitzero"`
+	ID           string      `json:"id,omitzero"`
+	Queue        string      `json:"queue,omitzero"`
+	State        Enum        `json:"state,omitzero"`
+	Counts       []StepCount `json:"counts,omitzero"`
+	CreatedMs    Time        `json:"created_ms,omitzero"`
+	FailedStep   string      `json:"failed_step,omitzero"`
+	Error        string      `json:"error,omitzero"`
+	Status       Enum        `json:"status,omitzero"`
+	FailingStep  string      `json:"failing_step,omitzero"`
+	FailingError string      `json:"failing_error,omitzero"`
 }
 
 type StepCount struct {

@@ -331,6 +331,12 @@ export interface ListedWorkflow {
   failedStep: string;
   /** The first 256 bytes of that step's error. */
   error: string;
+  /** What the workflow is doing, such as STUCK. */
+  status: WorkflowStatus;
+  /** Id of a dead-lettered step, or else of a retrying one, if there is one. */
+  failingStep: string;
+  /** The first 256 bytes of that step's error. */
+  failingError: string;
 }
 
 export interface ListedWorkflowJson {
@@ -341,6 +347,9 @@ export interface ListedWorkflowJson {
   created_ms?: number;
   failed_step?: string;
   error?: string;
+  status?: WorkflowStatus;
+  failing_step?: string;
+  failing_error?: string;
 }
 
 export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
@@ -352,6 +361,9 @@ export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
     createdMs: json.created_ms ?? 0,
     failedStep: json.failed_step ?? "",
     error: json.error ?? "",
+    status: json.status ?? "UNSPECIFIED",
+    failingStep: json.failing_step ?? "",
+    failingError: json.failing_error ?? "",
   };
 }
 
@@ -1085,3 +1097,13 @@ export type Wait =
   | "GROUP_LIMIT"
   | "RATE"
   | "TURN";
+
+/** What a workflow is doing. The first status that applies is reported. A newer store may add values. */
+export type WorkflowStatus =
+  | "UNSPECIFIED"
+  | "FAILING"
+  | "RUNNING"
+  | "COMPLETED"
+  | "STUCK"
+  | "CANCELLED"
+  | "FAILED";
