@@ -18,7 +18,7 @@ impl Level {
     /// The highest level that has been released. A higher one may still change.
     pub const FROZEN: Level = Level(9);
     /// The highest level that this version supports.
-    pub const LATEST: Level = Level(9);
+    pub const LATEST: Level = Level(10);
     /// From this level on, a store keeps its level after an upgrade, so that the upgrade can be reverted.
     pub const FIRST_HELD: Level = Level(6);
 
@@ -153,4 +153,9 @@ features! {
     9 RunWithoutPayload      "A running task whose payload is lost can finish its attempt. Before, it was dead-lettered.";
     9 ExtendedAccess         "Access rules can have OIDC users and groups, namespace patterns and the Monitor permission.";
     9 LogErasure             "A quiet member empties its log. Before, an empty log meant a new store.";
+
+    10 WorkflowMembership    "A step records its workflow, and housekeeping keeps what a live workflow needs.";
+    10 WorkflowActions       "Any cancel takes a dead-lettered step, and nothing runs a pending cleanup step early.";
+    10 WorkflowStatus        "Responses have a workflow's status, and say what an action left of a workflow.";
+    10 PinnedGroupPeriods    "A group's own rate limit keeps its period. Before, it followed changes of the queue's.";
 }

@@ -1,12 +1,11 @@
 //! Administrative actions: retry, cancel or delete tasks, by id, filter or workflow, regardless of who holds their leases.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{BulkProgress, Outcome, Settled};
-use crate::data::{Demand, State, Tier};
+use crate::data::{State, Tier};
 use crate::model::{
     Caller, Feature, Level, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState,
 };
@@ -41,8 +40,10 @@ pub enum Action {
     Cancel,
     /// Deletes the task immediately, which frees its id.
     Delete,
-    /// Like `Delete`, but keeps a result that a workflow still needs. From feature level 9 on.
+    /// Like `Delete`, but keeps what a workflow still needs. From feature level 9 on.
     Prune,
+    /// Like `Prune` while a step of the workflow is unfinished, and then like `Delete`. From feature level 10 on.
+    Purge,
 }
 
 impl Action {
@@ -54,11 +55,27 @@ impl Action {
         }
     }
 
+    pub fn level(self) -> Level {
+        match self {
+            Action::Run | Action::Cancel | Action::Delete => Feature::TaskActions.level(),
+            Action::Prune => Feature::NeededResults.level(),
+            Action::Purge => Feature::WorkflowActions.level(),
+        }
+    }
+
     /// The action whose tasks this one must look at. Deleting one task may end the need for another.
     pub fn candidates(self) -> Action {
         match self {
-            Action::Prune => Action::Delete,
+            Action::Prune | Action::Purge => Action::Delete,
             other => other,
+        }
+    }
+
+    fn spares(self, state: &State, row: &TaskRow) -> bool {
+        match self {
+            Action::Prune => state.is_spared(row),
+            Action::Purge => state.is_in_use(row),
+            Action::Run | Action::Cancel | Action::Delete => false,
         }
     }
 
@@ -104,7 +121,8 @@ impl ActionPlan {
         };
         let row = state.tables.tasks.get(seq);
         let demand = row.map(|row| state.demand_of_redrive(row, scans));
-        state.check_space(namespace, demand.unwrap_or_default(), Tier::Worker)
+        let demand = demand.unwrap_or_default() + state.demand_of_live_workflow(seq);
+        state.check_space(namespace, demand, Tier::Worker)
     }
 
     fn act(self, state: &mut State) -> Settled {
@@ -125,6 +143,10 @@ impl ActionPlan {
                 state.update(seq, |row| {
                     let mut history = row.history().clone();
                     history.phase = phase;
+                    // Otherwise a later cancel would look like a stop.
+                    history
+                        .error
+                        .take_if(|_| row.is_stopped() && now.level.has(Feature::WorkflowActions));
                     if reset {
                         (history.failures, history.abandonments) = (0, 0);
                         history.end_lease(revision);
@@ -166,17 +188,7 @@ impl State {
     pub(crate) fn act(&mut self, by: Option<&Caller>, act: TaskAction) -> Outcome {
         let (namespace, action) = (&act.namespace, act.action);
         match act.target {
-            Target::Ids(ids) => {
-                let scans = &mut Scans::default();
-                let acted = ids.into_iter().map(|id| {
-                    self.check_task(by, Permission::Manage, namespace, &id)?;
-                    if action == Action::Cancel {
-                        self.cancel_dead_letters(by, namespace, &id, scans);
-                    }
-                    self.act_on(namespace, id, action, scans)
-                });
-                Outcome::Acted(acted.collect())
-            }
+            Target::Ids(ids) => self.act_on_ids(by, namespace, ids, action),
             Target::Filter(filter) => self.act_on_all(namespace, &filter, None, action),
             Target::Found(filter, found) => {
                 self.act_on_all(namespace, &filter, Some(&found), action)
@@ -188,6 +200,35 @@ impl State {
                 },
                 Err(rejection) => Outcome::ActRejected(rejection),
             },
+        }
+    }
+
+    fn act_on_ids(
+        &mut self,
+        by: Option<&Caller>,
+        namespace: &Name,
+        ids: Vec<TaskId>,
+        action: Action,
+    ) -> Outcome {
+        let scans = &mut Scans::default();
+        let results = Vec::from_iter(ids.iter().map(|id| {
+            self.check_task(by, Permission::Manage, namespace, id)?;
+            if action == Action::Cancel {
+                self.cancel_dead_letters(by, namespace, id, scans);
+            }
+            self.act_on(namespace, id.clone(), action, scans)
+        }));
+        let reports = action == Action::Cancel && self.feature_level().has(Feature::WorkflowStatus);
+        let continues = |position: &u32| {
+            let position = *position as usize;
+            let row = || self.task(namespace, &ids[position]);
+            reports
+                && results[position].is_ok()
+                && row().is_some_and(|row| self.workflow_continues(row.seq))
+        };
+        match Vec::from_iter((0..ids.len() as u32).filter(continues)) {
+            positions if positions.is_empty() => Outcome::Acted(results),
+            positions => Outcome::Continuing { results, positions },
         }
     }
 
@@ -213,10 +254,11 @@ impl State {
                 .is_some_and(|row| row.finished_ms().is_some())
         };
         if action != Action::Run {
+            let takes_plain = self.feature_level().has(Feature::WorkflowActions);
             // Parents go first, so that none is released by the end of its children.
             let changed = steps.iter().filter(|seq| {
                 self.act_if_possible(**seq, action)
-                    || action == Action::Cancel && self.cancel_dead_step(**seq)
+                    || action == Action::Cancel && self.cancel_dead_letter(**seq, takes_plain)
             });
             return Ok(changed.count() as u64);
         }
@@ -225,7 +267,9 @@ impl State {
             .iter()
             .filter_map(|seq| self.tables.tasks.get(*seq))
             .filter(|row| row.may_run());
-        let demand = rows.fold(Demand::default(), |sum, row| {
+        let is_redrive = rows.clone().next().is_some();
+        let of_workflow = is_redrive.then(|| self.demand_of_live_workflow(steps[0]));
+        let demand = rows.fold(of_workflow.unwrap_or_default(), |sum, row| {
             sum + self.demand_of_redrive(row, &mut Scans::default())
         });
         self.check_space(namespace, demand, Tier::Worker)?;
@@ -254,17 +298,18 @@ impl State {
         };
         for seq in steps {
             if self.check_steps(by, Permission::Manage, &[seq]).is_ok() {
-                self.cancel_dead_step(seq);
+                self.cancel_dead_letter(seq, false);
             }
         }
     }
 
     /// Takes a step out of its queue's dead letters, so that a redrive skips it. Returns whether it was among them.
-    fn cancel_dead_step(&mut self, seq: Seq) -> bool {
+    /// With `takes_plain`, the task need not be a step.
+    fn cancel_dead_letter(&mut self, seq: Seq, takes_plain: bool) -> bool {
         let row = self.tables.tasks.get(seq);
         let is_dead_step = self.feature_level().has(Feature::FinalCancels)
             && row.is_some_and(|row| row.state() == TaskState::Discarded && row.may_run())
-            && self.is_step(seq);
+            && (takes_plain || self.is_step(seq));
         if is_dead_step {
             ActionPlan::Cancel(seq).act(self);
         }
@@ -314,11 +359,14 @@ impl State {
             ..BulkProgress::default()
         };
         for (seq, plan) in plans {
-            let is_spared = |row: &Arc<TaskRow>| action == Action::Prune && self.is_spared(row);
-            if self.tables.tasks.get(seq).is_some_and(is_spared) {
+            let row = self.tables.tasks.get(seq);
+            if row.is_some_and(|row| action.spares(self, row)) {
                 progress.spared += 1;
                 continue;
             }
+            let is_needed = matches!(plan, ActionPlan::Delete(..))
+                && self.feature_level().has(Feature::WorkflowStatus)
+                && row.is_some_and(|row| self.is_spared(row));
             match plan.check_space(self, namespace, &mut Scans::default()) {
                 Ok(()) if progress.tasks == 0 || self.may_move_steps() => _ = plan.act(self),
                 Err(rejection) if progress.tasks == 0 => return Outcome::ActRejected(rejection),
@@ -329,6 +377,7 @@ impl State {
                 }
             }
             progress.tasks += 1;
+            progress.needed += u64::from(is_needed);
         }
         progress.into()
     }
@@ -398,12 +447,21 @@ fn plan(state: &State, row: &TaskRow, action: Action) -> Result<ActionPlan, Reje
         {
             Ok(ActionPlan::Cancel(seq))
         }
+        (Action::Cancel, Discarded)
+            if row.may_run()
+                && state.is_step(seq)
+                && state.feature_level().has(Feature::WorkflowActions) =>
+        {
+            Ok(ActionPlan::Cancel(seq))
+        }
         (Action::Cancel, Discarded | Cancelled) => Ok(unchanged),
         (Action::Run | Action::Cancel, Completed) => Err(Rejection::WrongState {
             id: id(),
             state: task_state,
         }),
-        (Action::Prune, _) if state.is_spared(row) => Ok(unchanged),
-        (Action::Delete | Action::Prune, _) => Ok(ActionPlan::Delete(seq, task_state)),
+        _ if action.spares(state, row) => Ok(unchanged),
+        (Action::Delete | Action::Prune | Action::Purge, _) => {
+            Ok(ActionPlan::Delete(seq, task_state))
+        }
     }
 }

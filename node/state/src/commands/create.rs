@@ -192,6 +192,7 @@ impl State {
         create: CreateTasks,
         ignores_options: bool,
     ) -> Vec<Result<Created, Rejection>> {
+        let last_seq = self.tables.meta.last_seq;
         let created = create.tasks.into_iter().map(|new| {
             let Creation { task, options, .. } = new;
             self.check_parent(by, &create.namespace, options.links.parent.as_ref())?;
@@ -214,7 +215,9 @@ impl State {
             )?;
             Ok(CreateRequest::act(self, plan))
         });
-        created.collect()
+        let created = created.collect();
+        self.join_workflows(last_seq);
+        created
     }
 
     fn is_same_task(&self, row: &TaskRow, task: &NewTask) -> bool {

@@ -6,7 +6,7 @@ use super::{
     TargetQueue, Write,
 };
 use crate::data::{Demand, OutcomeClass, State};
-use crate::model::{Details, Links, QueueId, Seq, TaskRow, charge};
+use crate::model::{Details, Feature, Links, QueueId, Seq, TaskRow, charge};
 use limits::WRITE_ROW_BYTES;
 
 impl State {
@@ -38,6 +38,11 @@ impl State {
             links.parent.as_ref().map(|_| charge::PARENT_BYTES),
             // The step that it waits with may need a row too.
             options.step.is_set().then_some(2 * charge::STEP_BYTES),
+            // Whether the task joins a workflow depends on later creates.
+            (self.feature_level().has(Feature::WorkflowMembership)
+                && (links.parent.is_some()
+                    || options.details.as_ref().is_some_and(|it| it.needs_success)))
+            .then_some(charge::WORKFLOW_BYTES),
         ];
         let memory =
             charges.into_iter().flatten().sum::<u64>() + self.new_group_bytes(known.ok(), group);
@@ -60,7 +65,7 @@ impl State {
         let Some(row) = self.tables.tasks.get(*seq) else {
             return Demand::default();
         };
-        match self.awaiting_parent(*seq) {
+        match self.result_keeper(*seq) {
             Some(_) => Demand {
                 memory: result.len() as i64,
                 payloads: -i64::from(row.payload_bytes),
@@ -87,6 +92,12 @@ impl State {
         });
         let group = self.group(row.seq).map_or("", |group| group);
         Demand::of_change(0, results + self.new_group_bytes(Some(row.queue), group))
+    }
+
+    /// A redrive makes its workflow live, which keeps the last step.
+    pub(super) fn demand_of_live_workflow(&self, step: Seq) -> Demand {
+        let last = self.last_step_to_keep(step);
+        Demand::of_change(0, last.map_or(0, |row| self.task_bytes(row)))
     }
 
     pub(super) fn demand_of_effect(&self, planned: &PlannedEffect) -> Demand {
@@ -134,9 +145,12 @@ impl State {
         }
     }
 
-    pub(super) fn awaiting_parent(&self, seq: Seq) -> Option<Seq> {
-        let parent = self.tables.links.get(&seq)?.parent?;
-        self.are_results_awaited(parent).then_some(parent)
+    /// The task for whose sake this one's result would be retained: its parent, or itself as a workflow's last step.
+    pub(super) fn result_keeper(&self, seq: Seq) -> Option<Seq> {
+        match self.tables.links.get(&seq).and_then(|row| row.parent) {
+            Some(parent) => self.are_results_awaited(parent).then_some(parent),
+            None => self.is_kept_once_completed(seq).then_some(seq),
+        }
     }
 
     /// The task becomes history.

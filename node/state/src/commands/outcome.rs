@@ -40,14 +40,28 @@ pub enum Outcome {
     Group(Result<Box<Encoded<v1::Group>>, Rejection>),
     /// In place of `ActedOnAll`, if tasks were spared.
     Pruned(BulkProgress),
+    // From feature level 10 on:
+    /// In place of `ActedOnAll` and `Pruned`, if tasks were deleted that a workflow still needed.
+    Erased {
+        progress: BulkProgress,
+        needed: u64,
+    },
+    /// In place of `Acted`, if the workflows of the tasks at these positions go on after a cancel.
+    Continuing {
+        results: Vec<Result<Settled, Rejection>>,
+        positions: Vec<u32>,
+    },
 }
 
 /// How far a bulk action has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkProgress {
     pub tasks: u64,
-    /// Results that `Action::Prune` has kept.
+    /// Tasks that a delete has kept for a workflow.
     pub spared: u64,
+    /// Tasks that it has deleted although a workflow needed them. `Outcome::Erased` carries this between members.
+    #[serde(skip)]
+    pub needed: u64,
     /// Where the next entry resumes, or 0 when done.
     pub next_after_seq: u64,
 }
@@ -57,6 +71,7 @@ impl BulkProgress {
     pub fn advance(&mut self, later: BulkProgress) {
         self.tasks += later.tasks;
         self.spared += later.spared;
+        self.needed += later.needed;
         self.next_after_seq = later.next_after_seq;
     }
 }
@@ -65,8 +80,19 @@ impl From<BulkProgress> for Outcome {
     fn from(progress: BulkProgress) -> Outcome {
         match progress {
             BulkProgress {
+                needed: needed @ 1..,
+                ..
+            } => Outcome::Erased {
+                progress: BulkProgress {
+                    needed: 0,
+                    ..progress
+                },
+                needed,
+            },
+            BulkProgress {
                 tasks,
                 spared: 0,
+                needed: 0,
                 next_after_seq,
             } => Outcome::ActedOnAll {
                 tasks,
@@ -85,9 +111,10 @@ impl Outcome {
                 next_after_seq,
             } => Some(BulkProgress {
                 tasks,
-                spared: 0,
                 next_after_seq,
+                ..BulkProgress::default()
             }),
+            Outcome::Erased { progress, needed } => Some(BulkProgress { needed, ..progress }),
             Outcome::Pruned(progress) => Some(progress),
             _ => None,
         }

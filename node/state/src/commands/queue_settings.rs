@@ -83,6 +83,7 @@ impl State {
         if row != before {
             let demand = Demand::of_change(charge::settings(&before), charge::settings(&row));
             row.queue = self.admit_settings(set, demand, Tier::Worker)?;
+            self.pin_group_periods(&row);
             self.set_settings(row);
         }
         Ok(())

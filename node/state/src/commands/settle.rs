@@ -266,12 +266,12 @@ impl State {
         Ok(Extend::act(self, plan))
     }
 
-    /// Rejects a complete whose result a parent awaits, if it does not fit. Other results are history.
+    /// Rejects a complete whose result will be retained, if it does not fit. Other results are history.
     pub(super) fn check_result_space(&self, plan: &SettlePlan) -> Result<(), Rejection> {
         let SettlePlan::New { seq, .. } = plan else {
             return Ok(());
         };
-        let parent = self.awaiting_parent(*seq);
+        let parent = self.result_keeper(*seq);
         let parent = parent.and_then(|parent| self.tables.tasks.get(parent));
         let Some((parent, (namespace, _))) =
             parent.and_then(|row| Some((row, self.queue_names(row.queue)?)))
@@ -280,7 +280,7 @@ impl State {
         };
         let mut checked = self.check_space(&namespace, self.demand_of_settle(plan), Tier::Worker);
         if let Err(Rejection::NoSpace(shortage)) = &mut checked {
-            shortage.parent = Some(parent.id.clone());
+            shortage.parent = (parent.seq != *seq).then(|| parent.id.clone());
         }
         checked
     }

@@ -23,6 +23,7 @@ impl State {
             tables.details.get(&seq).map(|row| row.charge()),
             tables.parents.get(&seq).map(|_| charge::PARENT_BYTES),
             tables.steps.get(&seq).map(|_| charge::STEP_BYTES),
+            tables.workflows.get(&seq).map(|_| charge::WORKFLOW_BYTES),
         ];
         charges.into_iter().flatten().sum()
     }

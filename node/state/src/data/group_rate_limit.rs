@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    DelayTime, Direction, GroupWindowRow, Part, QueueId, QueueSettings, RateLimit, RecentStarts,
-    charge,
+    DelayTime, Direction, Feature, GroupRow, GroupWindowRow, Part, QueueId, QueueSettings,
+    RateLimit, RecentStarts, SettingsRow, charge,
 };
 
 impl State {
@@ -60,6 +60,32 @@ impl State {
         starts
             .next_end_ms(rate, DelayTime::NONE)
             .filter(|_| starts.count() >= rate.starts_max)
+    }
+
+    /// Keeps the period of the groups that have a rate limit of their own, and the period of the queue's, before
+    /// these settings change that. From feature level 10 on.
+    pub(crate) fn pin_group_periods(&mut self, row: &SettingsRow) {
+        let (queue, level) = (row.queue, self.feature_level());
+        let period = |settings: &QueueSettings| settings.group_rate.map(|rate| rate.per_ms);
+        let after = period(&QueueSettings::new(row, &self.limits, level));
+        let before = period(&self.index.queues[queue].settings);
+        let Some(period_ms) =
+            before.filter(|_| before != after && level.has(Feature::PinnedGroupPeriods))
+        else {
+            return;
+        };
+        let inherits =
+            |row: &&GroupRow| row.limits.0.starts_max > 0 && row.limits.0.starts_per_ms == 0;
+        for mut row in Vec::from_iter(
+            self.tables
+                .groups
+                .of_queue(queue, "")
+                .filter(inherits)
+                .cloned(),
+        ) {
+            row.limits.0.starts_per_ms = period_ms;
+            self.set_group(row);
+        }
     }
 
     /// Forgets the starts of each group whose period the new settings change. This must precede that change.

@@ -101,6 +101,11 @@ impl Loader {
                 tables.steps.check_next(&row, is_valid)?;
                 state.set_step(row.into_owned());
             }
+            Row::Workflow(row) => {
+                let is_valid = has_task(row.seq) && row.workflow <= row.seq;
+                tables.workflows.check_next(&row, is_valid)?;
+                state.insert_membership(row.into_owned());
+            }
             Row::Parent(row) => {
                 tables.parents.check_next(&row, has_task(row.seq))?;
                 state.set_parent(row.into_owned());

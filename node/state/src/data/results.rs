@@ -99,29 +99,10 @@ impl State {
             && self
                 .parent(row.seq)
                 .is_some_and(|it| self.are_results_awaited(it));
-        is_awaited || self.passed_on(row.seq) != Counted::No || self.is_shared(row.seq)
-    }
-
-    /// Whether the task has completed, and deleting it would count as a failure for the steps after it.
-    pub(crate) fn is_needed_result(&self, seq: Seq) -> bool {
-        let Some(parent) = self.parent(seq) else {
-            return false;
-        };
-        let is_completed = self
-            .tables
-            .tasks
-            .get(seq)
-            .is_some_and(|row| row.state() == TaskState::Completed);
-        self.feature_level().has(Feature::NeededResults)
-            && is_completed
-            && (self.is_step(parent) && self.are_results_awaited(parent)
-                || self.passed_on(seq) != Counted::No)
-    }
-
-    /// Whether a routine delete must keep the task.
-    pub(crate) fn is_spared(&self, row: &TaskRow) -> bool {
-        row.state() == TaskState::Completed
-            && (self.is_needed_result(row.seq) || self.is_shared(row.seq))
+        is_awaited
+            || self.passed_on(row.seq) != Counted::No
+            || self.is_shared(row.seq)
+            || self.is_kept(row)
     }
 
     /// The completed children that a task reads, unless they are retained already.
@@ -168,7 +149,7 @@ impl TaskRow {
     }
 
     /// Whether the task has finished and cannot be retried.
-    fn is_over(&self) -> bool {
+    pub(super) fn is_over(&self) -> bool {
         self.reads() == Reads::No
     }
 }

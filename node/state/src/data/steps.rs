@@ -10,13 +10,25 @@ use std::iter;
 
 use super::state::State;
 use crate::index::Need;
-use crate::model::{Counted, ParentRow, Seq, StepOptions, StepRow, charge};
+use crate::model::{Counted, Feature, ParentRow, Seq, StepOptions, StepRow, TaskState, charge};
 
 impl State {
     /// Whether the rules for workflows apply to the task, as opposed to those for plain dependencies.
     pub(crate) fn is_step(&self, seq: Seq) -> bool {
-        let is_marked = |seq| self.needs_success(seq) || self.tables.steps.contains_key(&seq);
-        is_marked(seq) || self.parent(seq).is_some_and(is_marked)
+        self.workflow_of(seq).is_some() || self.is_linked_step(seq)
+    }
+
+    /// Before feature level 10, only the options of a task and of its parent made it a step.
+    pub(super) fn is_linked_step(&self, seq: Seq) -> bool {
+        self.has_step_option(seq) || self.parent(seq).is_some_and(|it| self.has_step_option(it))
+    }
+
+    pub(super) fn has_step_option(&self, seq: Seq) -> bool {
+        self.needs_success(seq) || self.tables.steps.contains_key(&seq)
+    }
+
+    pub(crate) fn is_cleanup(&self, seq: Seq) -> bool {
+        self.step(seq).is_some_and(|row| row.is_cleanup)
     }
 
     pub(crate) fn step(&self, seq: Seq) -> Option<StepRow> {
@@ -125,7 +137,16 @@ impl State {
                 waits_with: None,
                 ..waiter
             });
-            if self.need(waiter.seq) != Need::Nothing {
+            let is_pending = self
+                .tables
+                .tasks
+                .get(waiter.seq)
+                .is_some_and(|row| row.state() == TaskState::Pending);
+            if is_pending && self.feature_level().has(Feature::WorkflowActions) {
+                // Not even a cleanup step may run, because the steps before it go on.
+                self.set_parent(ParentRow::empty(waiter.seq).recount(Counted::No, Counted::Failed));
+                self.stop(waiter.seq);
+            } else if self.need(waiter.seq) != Need::Nothing {
                 self.recount(waiter.seq, Counted::No, Counted::Failed);
             }
         }

@@ -47,7 +47,8 @@ impl State {
         let before = u128::from_le_bytes(row.hash);
         let state_before = row.state();
         let had_payload = row.payload().is_some();
-        let (could_expire, read_before) = (row.can_expire(), row.reads());
+        let (could_expire, read_before, liveness_before) =
+            (row.can_expire(), row.reads(), row.liveness());
         let changed = change(row);
         if !had_payload && row.payload().is_some() {
             row.end_without_payload(self.tables.meta.wall_time_ms);
@@ -57,7 +58,7 @@ impl State {
         self.index.track(Direction::Add, row, group, extra_bytes);
         let (queue, task_state) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
-        let (can_expire, reads) = (row.can_expire(), row.reads());
+        let (can_expire, reads, liveness) = (row.can_expire(), row.reads(), row.liveness());
         if had_payload && row.payload().is_none() {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
@@ -80,6 +81,9 @@ impl State {
         }
         if could_expire != can_expire {
             self.index_expiration(seq);
+        }
+        if liveness_before != liveness {
+            self.index_membership(seq);
         }
         if read_before != reads {
             self.index_reader(seq);
@@ -122,6 +126,7 @@ impl State {
         let (group, extra_bytes) = (self.group(seq).cloned(), self.extra_bytes(seq));
         self.index.remove(&row, group.as_ref(), extra_bytes);
         self.delete_key(&row);
+        self.delete_membership(seq);
         self.delete_links(&row, is_needed);
         self.take_errors(row.queue, seq);
         self.index_expiration(seq);

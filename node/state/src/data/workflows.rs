@@ -7,13 +7,13 @@
 //!   └──a child did not complete──▶ stopped: cancelled, which its own parent counts as a failure
 //! ```
 //!
-//! Only a task with `needs_success` stops.
+//! Only a task with `needs_success` stops for a child. Any pending branch stops if the first branch is deleted.
 
 use std::collections::BTreeSet;
 use std::iter;
 
 use super::state::State;
-use crate::index::Child;
+use crate::index::{Child, Liveness};
 use crate::model::{
     Counted, Feature, LimitKind, Phase, Rejection, Seq, TaskRow, TaskState, failure,
 };
@@ -42,13 +42,39 @@ impl State {
 
     /// Whether an action must not run the task, because that would skip a step that it needs.
     pub(crate) fn is_held_by_children(&self, row: &TaskRow) -> bool {
-        let has_failed_child = self.child_counts(row.seq).failed > 0;
-        (has_failed_child || row.state() == TaskState::Pending) && self.needs_success(row.seq)
+        let is_pending = row.state() == TaskState::Pending;
+        match self.needs_success(row.seq) {
+            true => is_pending || self.child_counts(row.seq).failed > 0,
+            false => {
+                is_pending
+                    && self.is_cleanup(row.seq)
+                    && self.feature_level().has(Feature::WorkflowActions)
+            }
+        }
+    }
+
+    /// The recorded last step of the task's workflow, unless that has been deleted.
+    fn recorded_last_step(&self, seq: Seq) -> Option<Seq> {
+        let last = self.workflow_of(seq);
+        last.filter(|last| self.tables.tasks.get(*last).is_some())
+    }
+
+    pub(crate) fn is_last_step(&self, seq: Seq) -> bool {
+        self.parent(seq).is_none() && self.recorded_last_step(seq).is_none_or(|last| last == seq)
     }
 
     pub(crate) fn last_step(&self, seq: Seq) -> Seq {
         let parent = |seq: &Seq| self.parent(*seq);
-        iter::successors(Some(seq), parent).last().unwrap_or(seq)
+        let linked = || iter::successors(Some(seq), parent).last().unwrap_or(seq);
+        self.recorded_last_step(seq).unwrap_or_else(linked)
+    }
+
+    /// Whether another step of the task's workflow is unfinished, or is a dead letter that a redrive would run.
+    pub(crate) fn workflow_continues(&self, seq: Seq) -> bool {
+        match self.workflow_of(seq) {
+            Some(_) => self.has_other_step(seq, &Liveness::LIVE),
+            None => self.is_step(seq) && self.child_counts(seq).children > 0,
+        }
     }
 
     /// All steps of a task's workflow in creation order, so each comes before its children.
@@ -64,6 +90,10 @@ impl State {
 
     /// A last step and those before it. The list is incomplete if it is longer than `WORKFLOW_STEPS_MAX`.
     pub(crate) fn steps_up_to(&self, last: Seq) -> Vec<Seq> {
+        if self.workflow_of(last) == Some(last) {
+            let steps = self.index.workflow_steps.after(last, Seq::MIN);
+            return steps.take(WORKFLOW_STEPS_MAX + 1).collect();
+        }
         let (mut steps, mut next) = (vec![last], 0);
         while let Some(&parent) = steps
             .get(next)
@@ -122,7 +152,7 @@ impl State {
         }
     }
 
-    fn stop(&mut self, seq: Seq) {
+    pub(super) fn stop(&mut self, seq: Seq) {
         use TaskState::*;
         match self.tables.tasks.get(seq).map(|row| row.state()) {
             Some(Pending) => {}

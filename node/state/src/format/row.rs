@@ -11,7 +11,7 @@ use crate::model::{
     AccessRow, AttemptStart, CapacityRow, DetailsRow, ErrorsRow, GroupRow, GroupWindowRow,
     LinksRow, Name, NamespaceId, Ownership, ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow,
     ScheduleRow, SealRow, SettingsRow, StepRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow,
-    WriteRow, payload_hash,
+    WorkflowRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -57,6 +57,8 @@ pub enum Row<'a> {
     Step(Cow<'a, StepRow>),
     /// Loaded before `GroupWindow`.
     Group(Cow<'a, GroupRow>),
+    /// From feature level 10 on.
+    Workflow(Cow<'a, WorkflowRow>),
 }
 
 impl WriteRow {

@@ -10,7 +10,7 @@ use imbl::OrdMap;
 use super::{InvalidSnapshot, Row, row_hash, visit};
 use crate::model::{
     DetailsRow, ErrorsRow, GroupRow, GroupWindowRow, LinksRow, Name, NamespaceId, ParentRow,
-    QueueId, ScheduleRow, Seq, StepRow, TurnRow, UniqueKeyRow,
+    QueueId, ScheduleRow, Seq, StepRow, TurnRow, UniqueKeyRow, WorkflowRow,
 };
 
 pub trait Keyed: Clone + Debug {
@@ -59,6 +59,7 @@ keyed! {
     GroupWindow: GroupWindowRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Group: GroupRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Step: StepRow, Seq = |row| row.seq;
+    Workflow: WorkflowRow, Seq = |row| row.seq;
     Parent: ParentRow, Seq = |row| row.seq;
     Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
     Details: DetailsRow, Seq = |row| row.seq, row.bytes();

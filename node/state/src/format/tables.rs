@@ -10,7 +10,7 @@ use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
     AccessRow, CapacityRow, DetailsRow, ErrorsRow, GroupRow, GroupWindowRow, LinksRow, Meta, Name,
     NamespaceId, Ownership, ParentRow, PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow,
-    SealRow, Seq, SettingsRow, StepRow, TakeoverRow, TurnRow, UniqueKeyRow,
+    SealRow, Seq, SettingsRow, StepRow, TakeoverRow, TurnRow, UniqueKeyRow, WorkflowRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -30,6 +30,7 @@ pub struct Tables {
     pub group_windows: Table<GroupWindowRow>,
     pub groups: Table<GroupRow>,
     pub steps: Table<StepRow>,
+    pub workflows: Table<WorkflowRow>,
     pub parents: Table<ParentRow>,
     /// Error histories by `seq`.
     pub errors: Table<ErrorsRow>,
@@ -73,6 +74,7 @@ impl Tables {
             .chain(self.steps.all())
             .chain(self.groups.all())
             .chain(self.group_windows.all())
+            .chain(self.workflows.all())
     }
 
     /// The few rows that belong to the store as a whole.
@@ -142,6 +144,7 @@ impl Tables {
             self.group_windows.hash(),
             self.groups.hash(),
             self.steps.hash(),
+            self.workflows.hash(),
             self.parents.hash(),
             self.schedules.hash(),
             self.errors.hash(),

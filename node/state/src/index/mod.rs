@@ -14,7 +14,7 @@ pub(crate) use self::accounts::*;
 pub(crate) use self::id_allocator::*;
 pub(crate) use self::kept_payloads::KeptPayloads;
 pub(crate) use self::records::*;
-pub(crate) use self::relation::{Child, Need, Relation};
+pub(crate) use self::relation::{Child, Liveness, Need, Relation};
 pub(crate) use self::schedules::*;
 pub use self::task_ids::*;
 pub(crate) use self::tasks::*;

@@ -34,6 +34,27 @@ pub(crate) enum Need {
     Nothing,
 }
 
+/// A step, as its workflow sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Liveness {
+    Unfinished,
+    /// It can be redriven.
+    DeadLetter,
+    Ended,
+}
+
+impl Liveness {
+    pub const LIVE: [Liveness; 2] = [Liveness::Unfinished, Liveness::DeadLetter];
+}
+
+impl Class for Liveness {
+    const LAST: Liveness = Liveness::Ended;
+
+    fn number(self) -> u64 {
+        self as u64
+    }
+}
+
 impl Class for Child {
     const LAST: Child = Child::Done;
 

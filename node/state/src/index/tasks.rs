@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Accounts, Child, IdAllocator, KeptPayloads, Need, Relation, TaskIdIndex};
+use super::{Accounts, Child, IdAllocator, KeptPayloads, Liveness, Need, Relation, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
     DelayTime, Direction, LeaseTime, Name, NamespaceId, Part, Phase, QueueId, QueueSettings, Seq,
@@ -51,6 +51,8 @@ pub(crate) struct TaskIndex {
     pub children: Relation<Child>,
     /// The steps that wait with each step.
     pub waiters: Relation<Need>,
+    /// The steps of each workflow, by its last step.
+    pub workflow_steps: Relation<Liveness>,
     /// The parents whose children's results some task may still read.
     pub awaited: SeqSet,
     /// Discarded and cancelled tasks that can be retried, by finish time.

@@ -12,6 +12,8 @@ pub const ERROR_BYTES_KEPT: usize = 32;
 pub const LEASE_BYTES: u64 = 512;
 pub const PARENT_BYTES: u64 = 100;
 pub const STEP_BYTES: u64 = 150;
+/// A step's membership in its workflow.
+pub const WORKFLOW_BYTES: u64 = 150;
 /// Added to the size of a transaction's outcome, for its namespace and index entry.
 pub const OUTCOME_BYTES: u64 = 32;
 

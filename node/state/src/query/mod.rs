@@ -18,6 +18,7 @@ mod selection;
 mod task_view;
 mod tasks;
 mod workflow_list;
+mod workflow_status;
 mod workflows;
 
 pub use self::capacity::Survey;
@@ -30,4 +31,5 @@ pub use self::search::*;
 pub use self::selection::*;
 pub use self::tasks::*;
 pub use self::workflow_list::*;
+pub use self::workflow_status::WorkflowSummary;
 pub use self::workflows::*;

@@ -111,7 +111,7 @@ impl State {
             .into_iter()
             .flat_map(|it| it.tasks.after(0));
         let rows = seqs.filter_map(|seq| self.tables.tasks.get(seq));
-        rows.filter(|row| self.is_spared(row)).count() as u64
+        rows.filter(|row| self.blocks_queue_deletion(row)).count() as u64
     }
 
     /// Whether tasks are still running under this claim id, so that a retry would get them.

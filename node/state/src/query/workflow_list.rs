@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
+use super::workflow_status::short_error;
 use super::workflows::{overall, step_counts};
 use crate::data::State;
-use crate::model::{Caller, Name, Permission, Seq, TaskRow, TaskState, failure};
+use crate::model::{Caller, Name, Permission, Seq, TaskRow, TaskState};
 
 /// Apply is blocked while a step of the list reads the state. It reads this many tasks, and the rest of a workflow.
 const STEP_ROWS: usize = 5_000;
-const ERROR_BYTES_MAX: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ListWorkflows {
@@ -19,6 +19,9 @@ pub struct ListWorkflows {
     pub page_size: u32,
     /// Only workflows whose last step was created before this task are listed. `None` once there are no more.
     pub before_seq: Option<u64>,
+    /// Empty matches every status. Members of earlier versions neither send nor expect it.
+    #[serde(skip)]
+    pub statuses: Vec<v1::WorkflowStatus>,
 }
 
 impl ListWorkflows {
@@ -32,7 +35,7 @@ impl ListWorkflows {
         let (namespace, mut scanned) = (state.index.namespace(&self.namespace), 0);
         let is_last_step = |row: &TaskRow| {
             Some(state.index.queues[row.queue].namespace) == namespace
-                && state.parent(row.seq).is_none()
+                && state.is_last_step(row.seq)
         };
         let parents = state
             .tables
@@ -59,7 +62,7 @@ impl ListWorkflows {
         true
     }
 
-    /// `None` if the workflow is in another state.
+    /// `None` if the workflow is in another state, or has another status.
     fn listed(&self, state: &State, last: &TaskRow, steps: &[Seq]) -> Option<v1::ListedWorkflow> {
         let rows = || steps.iter().filter_map(|seq| state.tables.tasks.get(*seq));
         let mut counts = [0; TaskState::COUNT];
@@ -69,11 +72,10 @@ impl ListWorkflows {
             return None;
         }
         let failed = rows().find(|row| row.state() == TaskState::Discarded);
-        let error = failure::message(
-            failed
-                .and_then(|row| row.history().error.as_deref())
-                .unwrap_or_default(),
-        );
+        let summary = state.summary(last, steps);
+        if !self.statuses.is_empty() && !self.statuses.contains(&summary.status) {
+            return None;
+        }
         Some(v1::ListedWorkflow {
             id: last.id.to_text(),
             queue: state.queue_names(last.queue)?.1.to_string(),
@@ -81,8 +83,10 @@ impl ListWorkflows {
             counts: step_counts(counts),
             created_ms: last.created_ms.0,
             failed_step: failed.map_or_else(String::new, |row| row.id.to_text()),
-            error: error[..error.floor_char_boundary(ERROR_BYTES_MAX)].into(),
-            ..Default::default()
+            error: failed.map_or_else(String::new, |row| short_error(row)),
+            status: summary.status.into(),
+            failing_step: summary.failing_step,
+            failing_error: summary.failing_error,
         })
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::TaskPage;
+use super::{TaskPage, WorkflowSummary};
 use crate::data::State;
 use crate::model::{Caller, Name, Permission, Rejection, Seq, TaskId, TaskState};
 use limits::{RESPONSE_BYTES_MAX, WORKFLOW_STEPS_MAX};
@@ -28,6 +28,9 @@ pub struct WorkflowPage {
     /// By `TaskState`. All are 0 in a list of children.
     pub counts: [u64; TaskState::COUNT],
     pub steps: TaskPage,
+    /// Empty in a list of children. Members of earlier versions neither send nor expect it.
+    #[serde(skip)]
+    pub summary: WorkflowSummary,
 }
 
 /// Running while any step is unfinished, and then the worst outcome of any step.
@@ -105,14 +108,14 @@ impl State {
             }
             steps.tasks.push(self.view(row, query.with_payload));
         }
-        let last_step = self
-            .tables
-            .tasks
-            .get(self.last_step(row.seq))
-            .map_or(&row.id, |it| &it.id)
-            .clone();
+        let last = self.tables.tasks.get(self.last_step(row.seq));
+        let last = last.map_or(row, |last| last);
         Ok(WorkflowPage {
-            last_step,
+            last_step: last.id.clone(),
+            summary: match query.only_children {
+                true => WorkflowSummary::default(),
+                false => self.summary(last, &seqs),
+            },
             state: if query.only_children {
                 row.state()
             } else {

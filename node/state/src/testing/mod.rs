@@ -282,7 +282,9 @@ impl World {
     pub fn act(&mut self, text: &str, action: Action) -> Result<Settled, Rejection> {
         let act = action_of(Target::Ids(vec![id(text)]), action);
         match self.one(Command::Act(act)) {
-            Outcome::Acted(mut results) => results.remove(0),
+            Outcome::Acted(mut results) | Outcome::Continuing { mut results, .. } => {
+                results.remove(0)
+            }
             other => panic!("{other:?}"),
         }
     }

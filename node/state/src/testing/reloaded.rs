@@ -61,7 +61,7 @@ fn tasks(running: &TaskIndex, reloaded: &TaskIndex) {
     // `ready_queues` only wakes the leader's waiting claims.
     compare!(TaskIndex, running, reloaded;
         equal: namespaces queue_ids namespace_allocator queue_allocator empty due delays expirations leases
-            children waiters awaited finished retained_until ended_with_payload kept_payloads ended_payload_bytes
+            children waiters workflow_steps awaited finished retained_until ended_with_payload kept_payloads ended_payload_bytes
             claims suspects keys rate_limited group_windows group_pauses default_settings payload_bytes result_bytes;
         by: queues => queues, ids => ids, accounts => accounts;
         skipped: ready_queues);

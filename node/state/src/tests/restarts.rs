@@ -8,10 +8,9 @@ use crate::testing::random::Run;
 fn every_state_equals_its_reloaded_copy() {
     check("every_state_equals", 250, 150, |history| {
         let start = history.start();
-        let level = match start.percent(70) {
-            true => Level::LATEST,
-            false => Level(1 + start.below(Level::LATEST.0 as usize) as u32),
-        };
+        // Recent levels have the most features, and most stores.
+        let oldest = start.one_of(&[0, 0, 3, Level::LATEST.0 as usize]);
+        let level = Level(Level::LATEST.0 - start.below(oldest) as u32);
         let mut run = Run::new(level, &start, history.is_verbose);
         history.entries().for_each(|choices| run.step(&choices));
         Ok(())

@@ -382,6 +382,7 @@ impl State {
     }
 
     fn apply_effects(&mut self, write: &Write, plans: Vec<PlannedEffect>) {
+        let last_seq = self.tables.meta.last_seq;
         for planned in plans {
             match planned {
                 PlannedEffect::Record { row, .. } => {
@@ -395,6 +396,7 @@ impl State {
                 PlannedEffect::Nothing => {}
             }
         }
+        self.join_workflows(last_seq);
     }
 }
 

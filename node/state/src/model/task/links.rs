@@ -98,6 +98,14 @@ pub struct StepRow {
     pub passes_on: Counted,
 }
 
+/// Never changes. Persisted as postcard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkflowRow {
+    pub seq: Seq,
+    /// The last step, which may have been deleted.
+    pub workflow: Seq,
+}
+
 /// A separate row, so that tasks without a unique key use no memory for it. Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UniqueKeyRow {

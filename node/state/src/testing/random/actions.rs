@@ -26,6 +26,7 @@ impl Draw<'_> {
             Action::Cancel, 4 => Action::Cancel,
             Action::Delete, 2 => Action::Delete,
             Action::Prune, usize::from(self.is_at(Feature::NeededResults)) => Action::Prune,
+            Action::Purge, usize::from(self.is_at(Feature::WorkflowActions)) => Action::Purge,
         });
         TaskAction {
             namespace: self.namespace.clone(),

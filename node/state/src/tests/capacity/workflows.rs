@@ -181,6 +181,7 @@ fn a_list_reaches_an_old_workflow_in_several_steps() {
     chains(&mut world, 600);
     world.act("0-9", Action::Cancel).unwrap();
     let mut list = ListWorkflows {
+        statuses: Vec::new(),
         namespace: name("ns"),
         states: vec![TaskState::Cancelled],
         page_size: 9,

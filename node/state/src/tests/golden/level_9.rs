@@ -55,6 +55,7 @@ fn steps(golden: &mut Golden, world: &mut World) {
     let prune = action_of(Target::Ids(vec![id("t1")]), Action::Prune);
     golden.line("9/command/prune", Command::Act(prune));
     let progress = BulkProgress {
+        needed: 0,
         tasks: 1,
         spared: 2,
         next_after_seq: 300,

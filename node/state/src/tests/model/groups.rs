@@ -1,5 +1,7 @@
 //! The limits and pauses of groups in the model.
 
+use taskstore_proto::v1::QueueRules;
+
 use super::Queue;
 use crate::commands::GroupChange;
 
@@ -15,6 +17,16 @@ impl Queue {
             GroupChange::Resume => 0,
         };
         self.group_pauses.insert(group.into(), until);
+    }
+
+    pub(super) fn change_settings(&mut self, settings: QueueRules) {
+        let period = |it: &QueueRules| (it.group_starts_max > 0).then_some(it.group_starts_per_ms);
+        if let Some(before) = period(&self.settings).filter(|it| Some(*it) != period(&settings)) {
+            let own = self.group_limits.values_mut();
+            let inheriting = own.filter(|it| it.starts_max > 0 && it.starts_per_ms == 0);
+            inheriting.for_each(|it| it.starts_per_ms = before);
+        }
+        self.settings = settings;
     }
 
     pub(super) fn reset_changed_windows(&mut self, before: &Queue) {

@@ -51,6 +51,11 @@ struct Task {
     /// Set for a cleanup step, until it and its children have completed.
     passes_on: bool,
     waits_with: Option<u64>,
+    is_cleanup: bool,
+    /// Stopped because its first branch was deleted, so only a retry lets it run.
+    is_cut: bool,
+    /// The last step of its workflow.
+    workflow: Option<u64>,
     /// A cleanup step, or part of a fan-out.
     is_marked: bool,
     /// 0 for none, as is `start_by`.
@@ -167,7 +172,9 @@ impl Model {
         let commands = entry.commands.iter().zip(actual);
         let expected = commands.map(|(command, actual)| {
             self.command += 1;
+            let last_seq = self.last_seq;
             let expected = self.execute(at, command, actual);
+            self.join_workflows(last_seq);
             self.expire();
             expected
         });
@@ -321,8 +328,9 @@ impl Model {
         let mut task = self.tasks[at].clone();
         let is_redrive = action == Action::Run && task.is_dead();
         match (action, task.state) {
-            (Action::Prune, Completed) if self.is_needed(&task) || self.is_shared(&task) => {}
-            (Action::Delete | Action::Prune, state) => {
+            (Action::Prune, _) if self.is_spared(&task) => {}
+            (Action::Purge, _) if self.is_spared(&task) && self.has_running_workflow(&task) => {}
+            (Action::Delete | Action::Prune | Action::Purge, state) => {
                 self.remove(at);
                 self.propagate();
                 return Ok(state);
@@ -330,6 +338,9 @@ impl Model {
             (_, Completed) => return Err(Reason::WrongState),
             (Action::Cancel, _) if task.is_stopped && task.has_payload => {
                 (task.is_stopped, task.until) = (false, self.wall)
+            }
+            (Action::Cancel, Discarded) if task.has_payload && self.is_step(&task) => {
+                (task.state, task.until) = (Cancelled, self.wall)
             }
             (Action::Cancel, Discarded | Cancelled) | (Action::Run, Running | Available) => {}
             (Action::Cancel, _) => (task.state, task.until) = (Cancelled, self.wall),
@@ -340,7 +351,7 @@ impl Model {
             (Action::Run, _) => self.retry_after(&mut task, 0),
         }
         if is_redrive {
-            (task.failures, task.abandonments) = (0, 0);
+            (task.failures, task.abandonments, task.is_stopped) = (0, 0, false);
             // The last lease can no longer settle the task.
             if task.token > 0 && task.settled.is_none_or(|last| last.0 != task.token) {
                 task.settled = Some((task.token, settle::RELEASE, Available));
@@ -368,7 +379,7 @@ impl Model {
             {
                 return Err(Reason::QueueInUse);
             }
-            SettingsChange::Settings(new) => queue.settings = new.0,
+            SettingsChange::Settings(new) => queue.change_settings(new.0),
             SettingsChange::Group(group, change) => queue.change_group(group, change, self.delay),
             SettingsChange::ResetGroups => {
                 (queue.group_limits, queue.group_pauses) = Default::default()

@@ -71,15 +71,18 @@ impl From<Outcome> for Expected {
                     .map(|one| (one.task.id.to_string(), one.token.0, one.lease_ms));
                 Expected::Claimed(leased.collect())
             }
-            Outcome::Settled(results) | Outcome::Acted(results) => {
+            Outcome::Settled(results)
+            | Outcome::Acted(results)
+            | Outcome::Continuing { results, .. } => {
                 let states = results
                     .into_iter()
                     .map(|result| Ok(result.map_err(reason)?.state));
                 Expected::States(states.collect())
             }
-            Outcome::ActedOnAll { .. } | Outcome::Pruned(_) | Outcome::Group(Ok(_)) => {
-                Expected::Done(Ok(()))
-            }
+            Outcome::ActedOnAll { .. }
+            | Outcome::Pruned(_)
+            | Outcome::Erased { .. }
+            | Outcome::Group(Ok(_)) => Expected::Done(Ok(())),
             Outcome::ActRejected(rejection) => Expected::Done(Err(reason(rejection))),
             Outcome::Extended(result) => Expected::Extended(result.map_err(reason)),
             Outcome::Written(result) => Expected::Done(

@@ -181,6 +181,7 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         Row::Key(row) => has_task(row.seq),
         Row::Links(row) => has_task(row.seq),
         Row::Parent(row) => has_task(row.seq),
+        Row::Workflow(row) => has_task(row.seq),
         Row::Step(row) => has_task(row.seq),
         Row::Errors(row) | Row::StartedErrors(row, _) => has_task(row.seq),
         Row::Details(row) => has_task(row.seq),

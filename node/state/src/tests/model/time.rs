@@ -122,7 +122,7 @@ impl Model {
     /// One at a time, because each deletion may end the need for other tasks.
     fn delete_old(&mut self) {
         while let Some(at) = self.next_to_delete() {
-            match self.is_shared(&self.tasks[at]) {
+            match self.is_shared(&self.tasks[at]) || self.is_kept(&self.tasks[at]) {
                 true => self.tasks[at].has_payload = false,
                 false => self.remove(at),
             }

@@ -40,11 +40,60 @@ impl Model {
 
     pub(super) fn is_held(&self, task: &Task) -> bool {
         task.needs_success && (task.state == Pending || self.has_failed_child(task))
+            || task.is_cleanup && task.state == Pending
     }
 
     pub(super) fn is_step(&self, task: &Task) -> bool {
         let mut both = [task].into_iter().chain(self.by_seq(task.parent));
-        both.any(|it| it.needs_success || it.is_marked)
+        task.workflow.is_some() || both.any(|it| it.needs_success || it.is_marked)
+    }
+
+    /// For the tasks after `last_seq`.
+    pub(super) fn join_workflows(&mut self, last_seq: u64) {
+        for at in (0..self.tasks.len())
+            .filter(|at| self.tasks[*at].seq > last_seq)
+            .collect::<Vec<_>>()
+        {
+            let task = &self.tasks[at];
+            let is_below = |it: &Task| self.linked_last_step(it) == task.seq;
+            let starts = self.count(is_below) > 1
+                && self.count(|it| is_below(it) && (it.needs_success || it.is_marked)) > 0;
+            self.tasks[at].workflow = match self.by_seq(task.parent) {
+                Some(parent) => parent.workflow,
+                None => starts.then_some(task.seq),
+            };
+        }
+    }
+
+    fn has_other_step(&self, task: &Task, is_wanted: fn(&Task) -> bool) -> bool {
+        let is_other = |it: &Task| it.workflow == task.workflow && it.seq != task.seq;
+        task.workflow.is_some() && self.count(|it| is_other(it) && is_wanted(it)) > 0
+    }
+
+    pub(super) fn has_running_workflow(&self, task: &Task) -> bool {
+        let parent = self.by_seq(task.parent);
+        let mut later = parent
+            .into_iter()
+            .chain(parent.and_then(|it| self.by_seq(it.parent)));
+        match task.workflow {
+            Some(_) => self.has_other_step(task, Task::is_unfinished),
+            None => later.any(Task::is_unfinished),
+        }
+    }
+
+    pub(super) fn is_kept(&self, task: &Task) -> bool {
+        let is_last =
+            task.workflow == Some(task.seq) && (task.state != Completed || task.is_cleanup);
+        !task.is_unfinished()
+            && (is_last || task.is_stopped && task.has_payload || self.is_shared(task))
+            && self.has_other_step(task, |it| {
+                it.is_unfinished() || it.state == Discarded && it.has_payload
+            })
+    }
+
+    pub(super) fn is_spared(&self, task: &Task) -> bool {
+        task.state == Completed && (self.is_needed(task) || self.is_shared(task))
+            || self.is_kept(task)
     }
 
     fn may_read(&self, task: &Task) -> bool {
@@ -64,7 +113,7 @@ impl Model {
     pub(super) fn is_retained(&self, task: &Task) -> bool {
         let is_read =
             task.state == Completed && self.count(|it| it.reads(task) && self.may_read(it)) > 0;
-        is_read || task.is_passing() || self.is_shared(task)
+        is_read || task.is_passing() || self.is_shared(task) || self.is_kept(task)
     }
 
     pub(super) fn stop_or_resume(&mut self, at: usize) {
@@ -77,7 +126,7 @@ impl Model {
             task.passes_on = (waits || has_failed) && self.by_seq(task.parent).is_some();
         } else if must_stop && task.is_unfinished() && task.state != Running {
             (task.state, task.until, task.is_stopped) = (Cancelled, self.wall, true);
-        } else if task.is_stopped && task.has_payload && !must_stop
+        } else if task.is_stopped && task.has_payload && !must_stop && !task.is_cut
             || is_untried && waits && !task.had_children
         {
             (task.state, task.is_stopped) = (Pending, false);
@@ -94,29 +143,38 @@ impl Model {
                 other.has_lost_child |= task.state != Completed || before.is_needed(&task);
             } else if other.waits_with.take_if(|it| *it == task.seq).is_some() {
                 other.has_lost_child = before.may_read(other) || other.is_passing();
+                if other.state == Pending {
+                    (other.state, other.until) = (Cancelled, self.wall);
+                    (other.is_stopped, other.is_cut) = (true, true);
+                }
             }
         }
     }
 
     fn last_step(&self, task: &Task) -> u64 {
+        let recorded = self.by_seq(task.workflow);
+        recorded.map_or_else(|| self.linked_last_step(task), |last| last.seq)
+    }
+
+    fn linked_last_step(&self, task: &Task) -> u64 {
         self.by_seq(task.parent)
-            .map_or(task.seq, |parent| self.last_step(parent))
+            .map_or(task.seq, |parent| self.linked_last_step(parent))
     }
 
     pub(super) fn act_by_id(&mut self, id: &str, action: Action) -> Result<TaskState, Reason> {
-        if let Some(at) = self.find(id).filter(|_| action == Action::Cancel) {
-            self.cancel_dead_letters(id, self.tasks[at].is_stopped);
+        if action == Action::Cancel && self.find(id).is_some_and(|at| self.tasks[at].is_stopped) {
+            self.cancel_dead_letters(id);
         }
         self.act(id, action)
     }
 
-    fn cancel_dead_letters(&mut self, id: &str, with_earlier: bool) {
+    fn cancel_dead_letters(&mut self, id: &str) {
         let mut task = self.tasks[self.find(id).expect("the task exists")].clone();
         let open = self
             .children_of(&task)
-            .filter(|it| with_earlier && (it.state != Completed || it.is_passing()));
+            .filter(|it| it.state != Completed || it.is_passing());
         for child in Vec::from_iter(open.map(|it| it.id.clone())) {
-            self.cancel_dead_letters(&child, true);
+            self.cancel_dead_letters(&child);
         }
         if task.state == Discarded && task.has_payload && self.is_step(&task) {
             (task.state, task.until) = (Cancelled, self.wall);
@@ -144,9 +202,12 @@ impl Model {
             steps.reverse();
         }
         for id in steps {
-            if action == Action::Cancel {
-                // Once the last step is deleted, the step before this one may belong to another workflow.
-                self.cancel_dead_letters(&id, false);
+            let task = self.find(&id).map(|at| self.tasks[at].clone());
+            if let Some(mut task) = task
+                .filter(|it| action == Action::Cancel && it.state == Discarded && it.has_payload)
+            {
+                (task.state, task.until) = (Cancelled, self.wall);
+                self.put(task);
             }
             if action != Action::Run || self.find(&id).is_some_and(|at| self.tasks[at].is_dead()) {
                 let _ = self.act(&id, action);

@@ -78,6 +78,19 @@ const LEVEL_9: &[&str] = &[
     "denied user",
 ];
 
+const LEVEL_10: &[&str] = &[
+    "step without a link to its workflow",
+    "kept last step",
+    "kept stopped step",
+    "kept step without its payload",
+    "stop of a cleanup branch",
+    "bulk cancel of dead letters",
+    "spared by a purge",
+    "erased needed step",
+    "cancel of one step",
+    "pinned group period",
+];
+
 /// Also prints how often each event occurs.
 pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
     let events = match level.0 {
@@ -85,7 +98,8 @@ pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
         7 => LEVEL_7,
         8 => LEVEL_8,
         9 => LEVEL_9,
-        10.. => panic!("list the events of level {level}"),
+        10 => &[LEVEL_9, LEVEL_10].concat(),
+        11.. => panic!("list the events of level {level}"),
     };
     let mut state = State::with_limits(limits());
     let mut seen = Seen::default();
@@ -138,7 +152,20 @@ impl Seen {
     }
 
     fn outcome(&mut self, command: &Command, outcome: Outcome, state: &State) {
+        if let (Command::Act(act), Some(progress)) = (command, outcome.bulk_progress()) {
+            self.add_if(
+                act.action == Action::Purge && progress.spared > 0,
+                "spared by a purge",
+            );
+            self.add_if(progress.needed > 0, "erased needed step");
+            let of_dead_letters = matches!(&act.target, Target::Filter(it) if it.selection.states == [TaskState::Discarded]);
+            self.add_if(
+                of_dead_letters && act.action == Action::Cancel && progress.tasks > 0,
+                "bulk cancel of dead letters",
+            );
+        }
         match (command, outcome) {
+            (_, Outcome::Continuing { .. }) => self.add("cancel of one step"),
             (
                 Command::Act(act),
                 Outcome::ActedOnAll {
@@ -245,6 +272,22 @@ impl Seen {
 
     fn steps(&mut self, before: &Tables, state: &State) {
         for task in state.tables().tasks.values() {
+            let is_last = state.workflow_of(task.seq) == Some(task.seq);
+            let is_unlinked = state.parent(task.seq).is_none() && !state.is_last_step(task.seq);
+            self.add_if(is_unlinked, "step without a link to its workflow");
+            if state.is_kept(task) {
+                let is_completed = task.state() == TaskState::Completed;
+                self.add_if(is_last && is_completed, "kept last step");
+                self.add_if(task.is_stopped(), "kept stopped step");
+                self.add_if(
+                    !is_completed && !task.may_run(),
+                    "kept step without its payload",
+                );
+            }
+            self.add_if(
+                task.is_stopped() && state.is_cleanup(task.seq),
+                "stop of a cleanup branch",
+            );
             let (Some(old), Some(new)) = (before.steps.get(&task.seq), state.step(task.seq)) else {
                 continue;
             };
@@ -281,6 +324,10 @@ impl Seen {
             let has_ended =
                 matches!(row.pause, Pause::Until(at) if at <= state.now().delay_time_ms);
             self.add_if(has_ended, "end of a timed pause");
+            let after = state.group_row(row.queue, &row.group).limits.0;
+            let is_same_limit = after.starts_max > 0 && after.starts_max == row.limits.0.starts_max;
+            let is_pinned = row.limits.0.starts_per_ms == 0 && after.starts_per_ms == 40_000;
+            self.add_if(is_same_limit && is_pinned, "pinned group period");
             let has_window = before
                 .group_windows
                 .contains_key(&(row.queue, row.group.clone()));

@@ -188,6 +188,7 @@ fn actions(world: &World, queue: &str, size: usize) -> Vec<Workload> {
         Action::Cancel => Action::Cancel,
         Action::Delete => Action::Delete,
         Action::Prune => Action::Prune,
+        Action::Purge => Action::Purge,
     });
     each(targets, |(how, target)| {
         each(actions, |action| {
