@@ -35,6 +35,7 @@ mod members;
 mod memory;
 mod model;
 mod namespaces;
+mod promises;
 mod queues;
 mod reads;
 mod recorded;
