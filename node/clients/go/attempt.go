@@ -25,12 +25,14 @@ type attempt struct {
 	// The current lease duration.
 	lease                         time.Duration
 	claimedAt, renewAt, expiresAt time.Time
+	// When its claim was first sent, and when the store responded to its release.
+	claimSentAt, settledAt time.Time
 	// The deadline, or earlier if a renewal shows that the claim's response was late.
 	timeoutAt time.Time
 }
 
 func newAttempt(task TaskInfo, sent, now time.Time) *attempt {
-	a := &attempt{task: task, lease: task.Lease, claimedAt: now}
+	a := &attempt{task: task, lease: task.Lease, claimedAt: now, claimSentAt: sent}
 	if task.Timeout > 0 {
 		a.lease, a.timeoutAt = min(a.lease, task.Timeout), a.deadline()
 	}

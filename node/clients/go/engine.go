@@ -32,7 +32,7 @@ const (
 //	               │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
 //	               │                 │  └─grace over──▶ cancel ─▶ settle if it succeeded after all, else release
 //	               │                 └─ renew after each third of the lease, on progress, and if it may have ended
-//	               └─ no slot soon ─▶ release
+//	               └─ no slot soon, or a handler has paused its group ─▶ release
 //
 // One goroutine owns all state, and never blocks on I/O. Handlers and requests run in goroutines of their own. At most
 // one claim, renewal, lease check and settle each are in flight, so batches grow with the load.
@@ -63,6 +63,7 @@ type engine struct {
 
 	order    fairOrder
 	prefetch prefetch
+	pauses   groupPauses
 	waiting  []*attempt
 	running  map[*attempt]struct{}
 	outcomes []settlement
@@ -99,6 +100,7 @@ func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers 
 	for e.phase == working || len(e.running) > 0 || e.claiming || e.renewing || e.settling {
 		if e.claims.Err() == nil {
 			e.startHandlers()
+			e.startSettle()
 			e.startClaim()
 		}
 		select {
@@ -201,6 +203,10 @@ func (e *engine) startHandlers() {
 	for len(e.waiting) > 0 && len(e.running) < e.config.Concurrency {
 		a := e.waiting[0]
 		e.waiting[0], e.waiting = nil, e.waiting[1:]
+		if e.pauses.hold(a) {
+			e.report(a, incompletion(a.task.lease(), Release(0)))
+			continue
+		}
 		e.running[a] = struct{}{}
 		e.wakeBy(a.renewAt)
 		ctx, cancel := context.WithCancelCause(e.values)
@@ -215,6 +221,7 @@ func (e *engine) finish(a *attempt) {
 	if _, ok := e.running[a]; ok {
 		delete(e.running, a)
 		e.prefetch.ended++
+		e.pauses.record(a)
 		// Thousands of attempts may wait to be settled.
 		a.task.RawPayload = nil
 		e.report(a, a.outcome)

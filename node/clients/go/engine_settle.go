@@ -36,7 +36,13 @@ func (e *engine) startSettle() {
 	e.outcomes = slices.Delete(e.outcomes, 0, n)
 	e.background(&e.settling, func() func() {
 		e.settle(batch)
-		return func() {}
+		return func() {
+			for _, s := range batch {
+				if s.Release != nil {
+					s.attempt.settledAt = time.Now()
+				}
+			}
+		}
 	})
 }
 

@@ -10,6 +10,7 @@ use tonic::Code;
 
 use super::context::{AttemptState, ReleaseReason};
 use super::lease_check::LeaseChecker;
+use super::pauses::GroupPauses;
 use super::renewal::Renewal;
 use super::{Context, Failure, LOG_TARGET, Outcome, Phase};
 use crate::client::TaskStoreClient;
@@ -36,6 +37,7 @@ pub(super) struct Attempt {
     /// Limits the tasks that have freed their slot but are not settled yet.
     pub settles: Arc<Semaphore>,
     pub checker: Arc<LeaseChecker>,
+    pub pauses: GroupPauses,
 }
 
 /// The fields that identify an attempt in the log.
@@ -71,6 +73,7 @@ impl Attempt {
             id: task.id.clone(),
             attempt: task.attempts,
         };
+        let group = task.group.clone();
         let duration = Duration::from_millis(self.claimed.lease_ms);
         let full_lease = Duration::from_millis(match self.lease_ms {
             0 => task.lease_ms,
@@ -129,6 +132,14 @@ impl Attempt {
         if let Err(failure) = &outcome {
             log.failed(&failure.error);
         }
+        let pause = match (&outcome, renewal.state.release()) {
+            (Ok(Outcome::Release(delay)), Some(ReleaseReason::PauseGroup(_)))
+                if !group.is_empty() =>
+            {
+                Some(self.pauses.begin(log.queue.clone(), group, *delay))
+            }
+            _ => None,
+        };
         if !matches!(outcome, Ok(Outcome::Complete(_))) {
             renewal.flush(&self.client).await;
         }
@@ -142,6 +153,9 @@ impl Attempt {
             }
         };
         tokio::join!(self.settle(lease, outcome, &renewal.state, &log), free);
+        if let Some(pause) = pause {
+            pause.mark_settled();
+        }
         drop(slot);
     }
 

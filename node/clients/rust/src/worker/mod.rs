@@ -4,6 +4,7 @@ mod attempt;
 mod context;
 mod health;
 mod lease_check;
+mod pauses;
 mod renewal;
 mod router;
 
@@ -21,6 +22,7 @@ pub use self::context::Context;
 use self::health::ClaimStatus;
 pub use self::health::Health;
 use self::lease_check::LeaseChecker;
+use self::pauses::GroupPauses;
 pub use self::router::Router;
 use crate::client::{TaskStoreClient, ensure_id};
 use crate::error::{CallError, with_causes};
@@ -216,7 +218,8 @@ impl Worker {
             true => unique_name(),
             false => self.name.clone(),
         };
-        let mut open_claim = None;
+        let pauses = GroupPauses::default();
+        let (mut open_claim, mut first_sent) = (None, None);
         let mut running = JoinSet::new();
         tokio::pin!(stop);
         loop {
@@ -247,15 +250,18 @@ impl Worker {
                 claimed = claim => claimed,
                 () = &mut stop => break,
             };
+            let claimed_at = *first_sent.get_or_insert(sent);
             match claimed {
                 Ok(v1::ClaimResponse { tasks }) => {
-                    open_claim = None;
+                    (open_claim, first_sent) = (None, None);
                     status.send_replace(ClaimStatus::Succeeded);
                     if tasks.is_empty() && self.wait_ms == 0 {
                         sleep(CLAIM_RETRY_DELAY).await;
                     }
                     let received = Instant::now();
                     for task in tasks {
+                        let is_paused = |task| pauses.holds(task, claimed_at);
+                        let is_held = task.task.as_ref().is_some_and(is_paused);
                         let attempt = Attempt {
                             client: self.client.clone(),
                             sent,
@@ -266,8 +272,14 @@ impl Worker {
                             slot: taken.split(1),
                             settles: settles.clone(),
                             checker: checker.clone(),
+                            pauses: pauses.clone(),
                         };
-                        running.spawn(attempt.run(handler.clone()));
+                        match is_held {
+                            true => running.spawn(
+                                attempt.run(|_| async { Ok(Outcome::Release(Duration::ZERO)) }),
+                            ),
+                            false => running.spawn(attempt.run(handler.clone())),
+                        };
                     }
                 }
                 Err(error) => {

@@ -6,6 +6,7 @@ import { decodeClaimed, type ClaimedJson } from "../task.js";
 import type { Transport } from "../transport/transport.js";
 import { Attempt } from "./handler.js";
 import { take, type Command, type Report, type ThreadData, type Ticket } from "./messages.js";
+import { GroupPauses } from "./pauses.js";
 import { Prefetch } from "./prefetch.js";
 import type { Router } from "./router.js";
 import { THREAD_SOURCE } from "./thread-source.js";
@@ -30,6 +31,8 @@ interface Waiting {
   readonly ticket: Ticket;
   readonly handover: Uint8Array;
   readonly index: number;
+  /** When its claim was first sent. */
+  readonly sentAt: number;
 }
 
 /** One run of a worker, from start to shutdown. `messages.ts` shows how it works with its thread. */
@@ -39,6 +42,7 @@ export class Engine {
   readonly #thread: Thread;
   readonly #weights: QueueWeights;
   readonly #prefetch = new Prefetch();
+  readonly #pauses = new GroupPauses();
   /** The occupied slots. A handler keeps its slot until it returns, even if its lease is lost. */
   readonly #running = new Map<Ticket, Attempt>();
   #waiting: Waiting[] = [];
@@ -113,9 +117,10 @@ export class Engine {
       case "claimed": {
         const { first, handover } = report;
         const { tasks } = JSON.parse(report.response) as { tasks: ClaimedJson[] };
-        this.#waiting.push(...tasks.map((json, index) => ({ json, ticket: first + index, handover, index })));
+        const sentAt = this.#claim?.sentAt ?? 0;
+        this.#waiting.push(...tasks.map((json, index) => ({ json, ticket: first + index, handover, index, sentAt })));
         this.#weights.record(tasks.map(({ task }) => task.queue));
-        this.#prefetch.claimed(tasks.length === this.#claim?.tasksMax, this.#claim?.sentAt ?? 0, performance.now());
+        this.#prefetch.claimed(tasks.length === this.#claim?.tasksMax, sentAt, performance.now());
         this.#claim = undefined;
         this.#healthyAt = performance.now();
         this.#scheduleTurn();
@@ -126,6 +131,9 @@ export class Engine {
         break;
       case "timeout":
         this.#running.get(report.ticket)?.abort(new DOMException(report.detail, "TimeoutError"));
+        break;
+      case "pauseSettled":
+        this.#pauses.settled(report.ticket);
         break;
       case "log":
         // A console would print an `undefined` argument.
@@ -162,11 +170,14 @@ export class Engine {
   #fillSlots(): void {
     const end = performance.now() + TURN_MS;
     for (let next; !this.#isBusy && (next = this.#waiting.shift());) {
-      if (take(next.handover, next.index)) {
-        void this.#run(next);
-      } else {
+      if (!take(next.handover, next.index)) {
         this.#prefetch.reset();
         this.#scheduleTurn();
+      } else if (this.#pauses.holds(next.json.task, next.sentAt)) {
+        this.#outcomes.push([next.ticket, RELEASE]);
+        this.#scheduleTurn();
+      } else {
+        void this.#run(next);
       }
       if (performance.now() > end) {
         this.#scheduleTurn();
@@ -182,6 +193,7 @@ export class Engine {
     if (this.#isBusy) this.#healthyAt = performance.now();
     if (!this.#running.delete(ticket)) return;
     this.#outcomes.push([ticket, outcome]);
+    this.#pauses.ended(ticket, json.task, outcome);
     this.#prefetch.ended();
     this.#scheduleTurn();
   }

@@ -5,7 +5,7 @@
 //
 //   engine: claim ──────────▶ wait for a slot ─▶ handler runs ─▶ settle
 //   thread:   └─▶ claim ─▶ renew after each third of the lease ───┴─▶ settle in batches
-//                            ├─ no slot within a second ─▶ release
+//                            ├─ no slot within a second, or a handler has paused its group ─▶ release
 //                            └─ timeout or lost lease ─▶ abort the handler's signal
 
 import type { LogFields, Logger } from "../logger.js";
@@ -36,6 +36,7 @@ export type Command =
 export type Report =
   | { type: "claimed"; response: string; first: Ticket; handover: Uint8Array }
   | { type: "lost" | "timeout"; ticket: Ticket; detail: string }
+  | { type: "pauseSettled"; ticket: Ticket }
   | { type: "log"; level: keyof Logger; message: string; fields?: LogFields }
   | { type: "failed"; reason: string; detail: string; facts: Readonly<Record<string, unknown>> }
   | { type: "finished" };

@@ -8,14 +8,20 @@ import pickle
 import signal
 import socket
 import threading
+from collections import deque
 from contextlib import suppress
 from typing import Any
 
+from taskstore.task import Release
+
 from .executors import Cancelled, run_handler
+from .pauses import pause_seconds
 
 WORKER_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 """Signals that may be sent to every process, but that only the worker acts on."""
 HAS_PROCESS_GROUPS = os.name == "posix"
+PREFETCH_MAX = 16 if HAS_PROCESS_GROUPS else 0
+"""Tasks that a process may hold in addition to the running one."""
 READY = b"."
 NO_TICKET = b"\0"
 """Marks a task that runs unconditionally. Prefetched tasks cycle through the tickets 1 to 255."""
@@ -44,6 +50,8 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
         _unblock_signals()
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     ticket: bytes | None = None
+    # The groups paused by the outcomes that the worker may not have read yet.
+    paused: deque[tuple[str, str] | None] = deque(maxlen=PREFETCH_MAX)
     with suppress(ConnectionError), tasks.makefile("rb") as incoming:  # The worker has disconnected.
         tasks.sendall(READY)
         while task_ticket := incoming.read(1):
@@ -53,8 +61,13 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
                 if ticket != task_ticket:
                     continue
                 ticket = None
-            outcome = pickle.dumps(run_handler(handler, task))
-            tasks.sendall(len(outcome).to_bytes(LENGTH_BYTES, "big") + outcome)
+            else:
+                paused.clear()
+            group = task.queue, task.group
+            outcome = Release() if task.group and group in paused else run_handler(handler, task)
+            paused.append(group if pause_seconds(task, outcome) else None)
+            message = pickle.dumps(outcome)
+            tasks.sendall(len(message).to_bytes(LENGTH_BYTES, "big") + message)
 
 
 def _next_ticket(tickets: socket.socket, flags: int = 0) -> bytes | None:

@@ -8,7 +8,7 @@ claim ─▶ wait for a slot ──▶ handler runs ─ended──────�
                │                 │  ├─timeout─────▶ cancel ─▶ settle if it ends before its lease
                │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
                │                 └─ renew after each third of the lease
-               └─ no slot soon ─▶ release
+               └─ no slot soon, or a handler has paused its group ─▶ release
 ```
 """
 
@@ -33,6 +33,7 @@ from .batcher import TRANSIENT_REASONS
 from .executors import outcome_of_error
 from .failures import log_failure, timeout_error
 from .leases import HeldLease, LeaseKeeper, set_deadline
+from .pauses import GroupPauses, pause_seconds
 from .prefetch import WAIT_SECONDS, PrefetchBuffer
 from .settler import RETRY_SECONDS, Settler
 
@@ -96,7 +97,7 @@ class Engine:
         stop: Future[None],
     ) -> None:
         self._store = store
-        self._start = start
+        self._pauses = GroupPauses(start, has_queue=options.queued > 0)
         self._weights = weights
         self._options = options
         self._stop = stop
@@ -109,8 +110,8 @@ class Engine:
         self._background: set[asyncio.Task[None]] = set()
         self._running = 0
         """Occupied slots."""
-        self._buffer: PrefetchBuffer[tuple[Task, float]] = PrefetchBuffer()
-        """Each task with the monotonic time at which its claim was sent."""
+        self._buffer: PrefetchBuffer[tuple[Task, float, float]] = PrefetchBuffer()
+        """Each task with the monotonic times at which its claim was first and last sent."""
         self._has_capacity = asyncio.Event()
         self._open_claim: Callable[..., Coroutine[Any, Any, list[Task]]] | None = None
         """Repeats the claim that has no response yet."""
@@ -172,7 +173,7 @@ class Engine:
                 await self._has_capacity.wait()
                 continue
             sent = clock.monotonic()
-            self._waiting_since = min(self._waiting_since, sent)
+            self._waiting_since = first_sent = min(self._waiting_since, sent)
             self._open_claim = partial(
                 self._store.claim,
                 self._weights.order(),
@@ -198,7 +199,7 @@ class Engine:
                     set_deadline(task, clock.monotonic() + task.run_max)
             self._weights.record(task.queue for task in tasks)
             lease = min((task.lease for task in tasks), default=0)
-            self._buffer.add([(task, sent) for task in tasks], capacity, sent, lease)
+            self._buffer.add([(task, first_sent, sent) for task in tasks], capacity, sent, lease)
             self._fill_slots()
             if not tasks and self._options.wait == 0:
                 await asyncio.sleep(RETRY_SECONDS)
@@ -213,12 +214,14 @@ class Engine:
         return self._buffer.capacity(self._options.concurrency - self._running)
 
     def _fill_slots(self) -> None:
-        for task, sent in self._buffer.take(self._options.concurrency + self._options.queued - self._running):
-            self._running += 1
-            try:
-                self._start_handler(task, sent)
-            except BaseException as error:  # This error stops the worker.
-                self._abort(error)
+        slots = self._options.concurrency + self._options.queued
+        while self._buffer and self._running < slots:
+            for task, first_sent, sent in self._buffer.take(slots - self._running):
+                self._running += 1
+                try:
+                    self._start_handler(task, first_sent, sent)
+                except BaseException as error:  # This error stops the worker.
+                    self._abort(error)
 
     def _free_slot(self) -> None:
         self._running -= 1
@@ -236,7 +239,7 @@ class Engine:
             self._leases.report_progress(now)
 
     def _release_overdue(self, now: float) -> None:
-        for task, _ in self._buffer.overdue(now):
+        for task, *_ in self._buffer.overdue(now):
             self._settler.put(task, Release())
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
@@ -255,9 +258,14 @@ class Engine:
         if not self._fatal_error.done():
             self._fatal_error.set_exception(error)
 
-    def _start_handler(self, task: Task, sent: float) -> None:
+    def _start_handler(self, task: Task, first_sent: float, sent: float) -> None:
         progress = task.progress
-        work = ActiveTask(task, self._start(task), progress, sent, clock.monotonic())
+        run = self._pauses.start(task, first_sent)
+        if run is None:
+            self._running -= 1
+            self._settler.put(task, Release())
+            return
+        work = ActiveTask(task, run, progress, sent, clock.monotonic())
         if task.lease < SHORT_LEASE_SECONDS:
             self._spawn(self._supervise(work))
         else:
@@ -283,6 +291,7 @@ class Engine:
                 work.task.progress != work.progress
                 or work.run.ended.cancelled()
                 or work.run.ended.exception()
+                or pause_seconds(work.task, work.run.ended.result())
             ):
                 self._spawn(self._supervise(work))
                 continue
@@ -298,6 +307,12 @@ class Engine:
             self._spawn(self._supervise(work))
 
     async def _supervise(self, work: ActiveTask) -> None:
+        try:
+            await self._renew_and_settle(work)
+        finally:
+            self._pauses.finish(work.run)
+
+    async def _renew_and_settle(self, work: ActiveTask) -> None:
         """Renew a task's lease until its handler finishes, then settle it."""
         task, run, progress, sent, started = work
         ended: asyncio.Future[Outcome] = asyncio.wrap_future(run.ended)

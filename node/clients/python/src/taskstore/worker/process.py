@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from taskstore import clock
 
-from .child import HAS_PROCESS_GROUPS, LENGTH_BYTES, NO_TICKET, block_signals, serve
+from .child import HAS_PROCESS_GROUPS, LENGTH_BYTES, NO_TICKET, PREFETCH_MAX, block_signals, serve
 from .executors import running_future
 
 if TYPE_CHECKING:
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
 
 CLEANUP_SECONDS = 5.0
 """How long a cancelled handler may clean up before its process is killed."""
-PREFETCH_MAX = 16 if HAS_PROCESS_GROUPS else 0
-"""Tasks that a process may hold in addition to the running one."""
 PREFETCH_SECONDS = 0.01
 """A process prefetches the tasks that it is expected to start within this time."""
 

@@ -20,9 +20,10 @@ from typing import TYPE_CHECKING
 
 from taskstore.task import Failure, Release
 
+from .child import PREFETCH_MAX
 from .executors import Execution, Handler, running_future
 from .failures import log_failure
-from .process import PREFETCH_MAX, PREFETCH_SECONDS, Job, Process
+from .process import PREFETCH_SECONDS, Job, Process
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine

@@ -20,7 +20,7 @@ const logger = {
 };
 const transport = new Transport(data.settings, DEADLINE_MS, logger, data.incarnation);
 const leases = new Leases(transport, data, report, (ticket) => settler.settle(ticket, RELEASE));
-const settler: Settler = new Settler(transport, leases);
+const settler: Settler = new Settler(transport, leases, report);
 const claimer = new Claimer(transport, leases, settler, data, report);
 monitor(transport, leases);
 

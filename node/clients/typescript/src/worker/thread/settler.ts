@@ -5,7 +5,7 @@ import { batches, zip } from "../../protocol/batches.js";
 import { itemError, type ItemJson } from "../../protocol/codec.js";
 import { SETTLE_BATCH_SETTLES_MAX } from "../../protocol/v1.js";
 import type { Transport } from "../../transport/transport.js";
-import type { Ticket } from "../messages.js";
+import type { Report, Ticket } from "../messages.js";
 import { RETRY_MS, type Held, type Leases } from "./leases.js";
 
 /** Claims pause while more outcomes than this are waiting, which bounds memory. */
@@ -30,11 +30,15 @@ export class Settler {
   constructor(
     private readonly transport: Transport,
     private readonly leases: Leases,
+    private readonly report: (report: Report) => void,
   ) {}
 
   settle(ticket: Ticket, outcome: Settle): void {
     const held = this.leases.get(ticket);
-    if (!held) return;
+    if (!held) {
+      if (outcome.fields.pause_group) this.report({ type: "pauseSettled", ticket });
+      return;
+    }
     held.isSettling = true;
     if (outcome.error) this.leases.logFailure(held, outcome.error);
     // Save the progress for the next attempt.
@@ -94,7 +98,8 @@ export class Settler {
     }
   }
 
-  #end({ held, action, isFallback }: Item, error: unknown): void {
+  #end({ held, action, fields, isFallback }: Item, error: unknown): void {
+    if (fields.pause_group) this.report({ type: "pauseSettled", ticket: held.ticket });
     if (error instanceof Error) {
       if (isLeaseLost(error)) this.leases.logLost(held, `its outcome was dropped: ${error.message}`);
       else if (isFallback) this.transport.logger.error(`failed to settle task ${held.id}: ${error.message}`);
