@@ -2,7 +2,10 @@
 // screenshot of every view there.
 
 const assert = require("node:assert/strict");
+const { spawn } = require("node:child_process");
+const { once } = require("node:events");
 const fs = require("node:fs/promises");
+const { createServer } = require("node:http");
 const os = require("node:os");
 const path = require("node:path");
 const { after, before, beforeEach, test } = require("node:test");
@@ -33,13 +36,14 @@ async function settle(queue, verb, body) {
   await post(`${namespace}/tasks/${encodeURIComponent(task.id)}:${verb}`, { lease_token, ...body });
 }
 
-// Each step is [kind, fields], last step first. It gets the id `name-kind`, and a queue of that name. Links name kinds.
+// Each step is [kind, fields], last step first. It gets the id `name-kind`, and by default a queue of that name.
+// Links name kinds.
 function createWorkflow(namespace, name, steps) {
   const id = (kind) => kind && `${name}-${kind}`;
-  const effects = steps.map(([kind, { parent, waits_with, ...fields } = {}]) => {
+  const effects = steps.map(([kind, { parent, waits_with, queue = id(kind), ...fields } = {}]) => {
     const waits = Boolean(waits_with) || steps.some(([, other]) => other?.parent === kind);
     const links = { parent: id(parent), waits_with: id(waits_with), needs_success: waits && !fields.cleanup };
-    return { create: { queue: id(kind), task: { id: id(kind), kind, ...links, ...fields } } };
+    return { create: { queue, task: { id: id(kind), kind, ...links, ...fields } } };
   });
   return post(`${namespace}/records:write`, { effects });
 }
@@ -130,11 +134,15 @@ const stateOf = async (namespace, id) => (await get(`${namespace}/tasks/${id}`))
 // Returns the graph as text, such as "a > [b | c] > d".
 const drawnWorkflow = () =>
   page.locator(".workflow").evaluate((graph) => {
-    const stage = ({ firstChild: box }) => (box.matches("fieldset") ? `[${branches(box)}]` : box.firstChild.textContent);
+    const title = (card) => card.querySelector("strong").textContent;
+    const stage = ({ firstChild: box }) => (box.matches("fieldset") ? `[${branches(box)}]` : title(box));
     const branches = (box) =>
       [...box.querySelectorAll(":scope > ol")].map((list) => [...list.children].map(stage).join(" > ")).join(" | ");
     return branches(graph);
   });
+
+const card = (title) => page.locator(".step").filter({ has: page.locator("strong").getByText(title, { exact: true }) });
+const statusIs = (status) => visible(page.locator(".heading .badge").getByText(status, { exact: true }));
 
 const listShows = (...ids) =>
   page.waitForFunction(
@@ -458,24 +466,29 @@ test("a workflow with 10,000 children is drawn, leads to its failed step, and is
   await createTasks("flows/queues/last", 1, () => ({ id: "broken", parent: "merge" }));
   await settle("flows/queues/last", "fail", { error: "ValueError: no such page", discard: true });
 
-  await open("#/tasks/flows/notify");
-  await visible(button("All 10,004"));
-  await visible(page.locator(".step", { hasText: "no such page" }));
-  await visible(page.getByText("9,973 more unfinished"));
-  assert.ok((await page.locator(".step").count()) < 40);
-  await screenshot("workflow");
-  await button("Available 10,001").click();
-  await button("Next steps").click();
-  await visible(link("part-0-29"));
+  await open("#/workflow/flows/notify");
+  await statusIs("Failing");
+  await visible(page.locator("#failing").getByText("ValueError: no such page"));
+  assert.equal(await drawnWorkflow(), `parts > [10,000 × parts | last] > ${MARKUP} > notify`);
+  await assertNoInjection();
+  await checkAppearance("workflow-10000");
+  await visible(button("Available 10,000"));
+  await button("Show more steps").click();
+  await visible(link("part-0-54"));
+  assert.equal(await card("10,000 × parts").getByRole("link").count(), 55);
   await button("Retry workflow").click();
   await button("Retry 1 step").click();
-  await visible(button("Available 10,002"));
+  await statusIs("Running");
   await button("Cancel workflow").click();
   await button("Cancel 10,004 steps").click();
-  await visible(button("Cancelled 10,004"));
-  await button("Retry workflow").last().click();
+  await visible(button("Cancelled 10,000"));
+  await button("Retry workflow").click();
   await visible(detail("Cancelled steps to revive").getByText("and 9,994 more"));
-  await post("flows/tasks:act", { action: "DELETE", workflow: "notify" });
+  await button("Go back").click();
+  await button("Delete workflow").click();
+  await button("Delete 10,004 steps").click();
+  await visible(page.getByText("No workflows in namespace flows."));
+  assert.deepEqual((await get("flows/queues/parts/tasks")).tasks, []);
 });
 
 test("one filter in the URL selects the list, the failure groups and the bulk action", async () => {
@@ -614,7 +627,7 @@ test("a child links to its parent", async () => {
   await post("shop/queues/reports/tasks:batch", { tasks });
   await settle("shop/queues/reports", "fail", { discard: true });
   await open("#/tasks/shop/part-2");
-  await link("report").first().click();
+  await detail("Parent").getByRole("link").click();
   await visible(heading("report"));
   await visible(page.getByText("Waiting for its children to finish."));
   await visible(page.getByText("1 unfinished, 1 failed"));
@@ -801,30 +814,223 @@ test("an action takes only the tasks that its preview counted", async () => {
   assert.equal((await get("shop/tasks/late-1")).state, "DISCARDED");
 });
 
-test("the list of workflows leads to the stuck order, whose parallel steps are side by side on a phone", async () => {
+// Returns the ids in the list of workflows, once it shows this status.
+async function listedWith(status) {
+  await link(status).click();
+  await visible(link(status).and(page.locator("[aria-current]")));
+  return page.locator("#workflows tbody th").allTextContents();
+}
+
+test("the list of workflows filters by status and leads to the stuck order, which fits on a phone", async () => {
   await declineOrder("web", "stuck", MARKUP);
-  await createWorkflow("web", "new", ORDER);
-  await createWorkflow("web", "done", ORDER);
+  for (const name of ["new", "done", "slow", "dropped", "broken"]) await createWorkflow("web", name, ORDER);
   for (const [kind] of [...ORDER].reverse()) await settle(`web/queues/done-${kind}`, "complete");
+  await settle("web/queues/slow-charge", "fail", { error: "The bank timed out.", retry_after_ms: HOUR_MS });
+  await post("web/tasks:act", { action: "CANCEL", workflow: "dropped-notify" });
+  await post("web/tasks:act", { action: "DELETE", ids: ["broken-charge"] });
+  await createWorkflow("web", "handled", [
+    ["report", { needs_success: false }],
+    ["part", { parent: "report" }],
+  ]);
+  await settle("web/queues/handled-part", "fail", { discard: true });
+  await settle("web/queues/handled-report", "complete");
   await open();
   await link("Workflows").click();
   await link("web").click();
   await visible(row("done-notify Completed web/done-notify 4 completed"));
-  await visible(row("new-notify Running"));
+  await visible(row("slow-notify Failing").getByText("slow-charge failed: The bank timed out."));
   await checkAppearance("workflows");
-  await link("Stopped").click();
-  await row("new-notify").waitFor({ state: "detached" });
-  await visible(row("stuck-notify Stopped").getByText(`stuck-charge failed: ${MARKUP}`));
+  const expected = {
+    Failing: ["slow-notify"],
+    Running: ["new-notify"],
+    Completed: ["handled-report", "done-notify"],
+    Cancelled: ["dropped-notify"],
+    Failed: ["broken-notify"],
+    Stuck: ["stuck-notify"],
+  };
+  for (const [status, ids] of Object.entries(expected)) assert.deepEqual(await listedWith(status), ids, status);
+  await visible(row("stuck-notify Stuck").getByText(`stuck-charge failed: ${MARKUP}`));
   await assertNoInjection();
   await page.setViewportSize(PHONE);
   await link("stuck-notify").click();
   assert.equal(await drawnWorkflow(), "charge > [ship | invoice] > notify");
   const top = async (locator) => (await locator.boundingBox()).y;
   assert.equal(await top(link("stuck-ship")), await top(link("stuck-invoice")));
-  assert.ok((await top(link("stuck-charge"))) < PHONE.height, "the graph is in view");
-  const shape = (locator) => locator.evaluate((element) => getComputedStyle(element).borderRadius);
-  assert.notEqual(await shape(button("Cancel workflow")), await shape(button("Cancelled 3")));
+  await statusIs("Stuck");
+  assert.equal(await page.locator("#failing").textContent(), `Step charge stuck-charge failed${MARKUP}`);
+  assert.equal(await page.locator("#sections [aria-current]").textContent(), "Workflows");
+  await assertNoInjection();
+  await checkAppearance("workflow");
+});
+
+test("below feature level 10, workflows are still listed by status and have their page", async (t) => {
+  t.after(await startStore(path.join(directory, "level-9"), { port: 7420, flags: ["--feature-level", "9"] }));
+  const store = `http://${ADDRESS}:7420`;
+  const send = async (route, data) => (await page.request.post(`${store}/v1/namespaces/old/${route}`, { data })).json();
+  for (const [name, outcome] of Object.entries({
+    stuck: { discard: true },
+    slow: { retry_after_ms: HOUR_MS },
+    new: null,
+  })) {
+    const tasks = [
+      { id: name, needs_success: true },
+      { id: `${name}-charge`, parent: name },
+    ];
+    await send("records:write", { effects: tasks.map((task) => ({ create: { queue: task.id, task } })) });
+    if (!outcome) continue;
+    const [{ lease_token }] = (await send(`queues/${name}-charge/tasks:claim`, {})).tasks;
+    await send(`tasks/${name}-charge:fail`, { lease_token, error: "Declined.", ...outcome });
+  }
+  await page.goto(`${store}/ui/#/workflows/old`);
+  for (const [status, id] of Object.entries({ Running: "new", Failing: "slow", Stuck: "stuck" }))
+    assert.deepEqual(await listedWith(status), [id], status);
+  await link("stuck").click();
+  await statusIs("Stuck");
+  await visible(page.locator("#failing").getByText("Declined."));
+  await button("Cancel workflow").click();
+  await button("Cancel 2 steps").click();
+  await statusIs("Cancelled");
+});
+
+test("a running order is cancelled from its page, and nothing ships", async (t) => {
+  // The shop's API holds the first call, so that the order is running for as long as the test needs.
+  const calls = [];
+  const api = createServer((request, response) => calls.push(request.url) > 1 && response.end()).listen(0, ADDRESS);
+  await once(api, "listening");
+  const charging = once(api, "request");
+  const SHOP_API = `http://${ADDRESS}:${api.address().port}`;
+  const env = { ...process.env, SHOP_API, TASKSTORE_ENDPOINTS: STORE, TASKSTORE_NAMESPACE: "sales" };
+  const worker = spawn(process.execPath, [path.join(__dirname, "order-worker.js")], { env, stdio: "ignore" });
+  const exited = once(worker, "exit");
+  t.after(async () => {
+    worker.kill("SIGKILL");
+    await exited;
+    api.close();
+  });
+  const order = (name) =>
+    createWorkflow(
+      "sales",
+      name,
+      ORDER.map(([kind, links]) => [kind, { ...links, queue: "orders", json: name }]),
+    );
+  await order("regretted");
+  const [, charge] = await Promise.race([charging, exited.then(() => assert.fail("the worker exited"))]);
+
+  await open("#/workflows/sales");
+  await link("regretted-notify").click();
+  await statusIs("Running");
+  await visible(card("charge").getByText(/Running for \d+ m?s/));
+  await button("Cancel workflow").click();
+  await visible(button("Cancel 4 steps"));
+  await checkAppearance("cancel-workflow");
+  await button("Cancel 4 steps").click();
+  await statusIs("Cancelled");
+  charge.end();
+
+  // The same worker ships a later order, and then has nothing left to do.
+  await order("wanted");
+  assert.equal((await get("sales/tasks/wanted-notify?wait_ms=30000")).state, "COMPLETED");
+  assert.deepEqual((await get("sales/workflows/regretted-notify")).counts, [{ state: "CANCELLED", steps: 4 }]);
+  const wanted = ["charge", "invoice", "notify", "ship"].map((kind) => `/${kind}/wanted`);
+  assert.deepEqual(calls.sort(), ["/charge/regretted", ...wanted]);
+});
+
+test("a step's page cancels only that step, says that the others go on, and leads to its workflow", async () => {
+  await createWorkflow("steps", "quiet", ORDER);
+  await open("#/tasks/steps/quiet-notify");
+  await button("Cancel this step only").click();
+  await visible(page.getByRole("dialog").getByText("Earlier, parallel and cleanup steps go on."));
+  await button("Cancel the step").click();
+  await visible(page.locator("#step-of").getByText("Other steps go on."));
+  await visible(notice("Cancelled this step only. Other steps of its workflow go on."));
+  assert.equal(await stateOf("steps", "quiet-charge"), "AVAILABLE");
+  await checkAppearance("step");
+  await link("quiet-notify").click();
+  await statusIs("Running");
+  await link("quiet-charge").click();
+  await visible(page.getByText("A step of workflow quiet-notify Running"));
+});
+
+test("a pending cleanup step cannot be run ahead of its workflow, but a plain parent can", async () => {
+  await createWorkflow("steps", "early", [
+    ["refund", { cleanup: true }],
+    ["book", { parent: "refund" }],
+  ]);
+  await createWorkflow("steps", "plain", [
+    ["report", { needs_success: false }],
+    ["part", { parent: "report" }],
+  ]);
+  for (const [id, buttons] of Object.entries({ "early-refund": 0, "plain-report": 1 })) {
+    await open(`#/tasks/steps/${id}`);
+    await visible(heading(id));
+    assert.equal(await button("Run now").count(), buttons, id);
+  }
+});
+
+test("a fan-out of 60 is one card after the step that added it, and lists its failed part first", async () => {
+  await createWorkflow("books", "atlas", [["merge"], ["split", { parent: "merge" }]]);
+  const [{ lease_token }] = (await post("books/queues/atlas-split/tasks:claim")).tasks;
+  // Steps count as added later only from the next millisecond on, which opening the page ensures.
+  await open("#/workflow/books/atlas-merge");
+  assert.equal(await drawnWorkflow(), "split > merge");
+  await createTasks("books/queues/pages", 60, (index) => ({ id: `page-${index}`, parent: "atlas-merge" }));
+  await post("books/tasks/atlas-split:complete", { lease_token });
+  const failure = ["fail", { error: "ValueError: the page is blank", discard: true }];
+  await work("books", "pages", 50, (index) => (index === 41 ? failure : ["complete"]));
+  await pollNow();
+  await visible(button("Completed 49"));
+  assert.equal(await drawnWorkflow(), "split > 60 × pages > merge");
+  assert.equal(await page.getByText("Added later").count(), 1);
+  await visible(card("split").getByText(/Completed ran \d+ m?s/));
+  const pages = card("60 × pages");
+  await visible(pages.getByText("Added later"));
+  const counts = await pages.locator("[aria-pressed]").allTextContents();
+  assert.deepEqual(counts, ["Dead-lettered 1", "Available 10", "Completed 49"]);
+  assert.match(
+    await pages.getByRole("listitem").first().textContent(),
+    /^page-41 Dead-lettered ran .*the page is blank$/,
+  );
+  await visible(page.locator("#failing").getByText("the page is blank"));
   await checkAppearance("fan-out");
+  await button("Completed 49").click();
+  await button("Show more steps").click();
+  assert.equal(await pages.getByRole("link").count(), 49);
+});
+
+test("ten similar branches have their own cards, and eleven become one chain", async () => {
+  const tenTimes = Array(10).fill("resize > upload").join(" | ");
+  const drawings = { 10: `fetch > [${tenTimes}] > publish`, 11: "fetch > 11 × resize > 11 × upload > publish" };
+  for (const [count, expected] of Object.entries(drawings)) {
+    const branches = Array.from({ length: Number(count) }, (_, index) => [
+      [`upload${index}`, { kind: "upload", queue: "images", parent: "publish" }],
+      [
+        `resize${index}`,
+        { kind: "resize", queue: "images", parent: `upload${index}`, waits_with: index ? "resize0" : undefined },
+      ],
+    ]);
+    await createWorkflow("albums", count, [["publish"], ...branches.flat(), ["fetch", { parent: "resize0" }]]);
+    await open(`#/workflow/albums/${count}-publish`);
+    await visible(heading(`${count}-publish`));
+    assert.equal(await drawnWorkflow(), expected);
+  }
+});
+
+test("a removed step leaves a labelled gap, also between two steps", async () => {
+  const chain = [
+    ["notify"],
+    ["ship", { parent: "notify" }],
+    ["pack", { parent: "ship" }],
+    ["charge", { parent: "pack" }],
+  ];
+  const drawings = { charge: "Removed steps > pack > ship > notify", pack: "charge > Removed steps > ship > notify" };
+  for (const [kind, expected] of Object.entries(drawings)) {
+    await createWorkflow("gaps", kind, chain);
+    await post("gaps/tasks:act", { action: "DELETE", ids: [`${kind}-${kind}`] });
+    await open(`#/workflow/gaps/${kind}-notify`);
+    await visible(heading(`${kind}-notify`));
+    assert.equal(await drawnWorkflow(), expected);
+  }
+  await checkAppearance("gap");
 });
 
 test("fan-outs are drawn in sequence, nested and beside other steps, and a cleanup step is marked", async () => {
@@ -838,7 +1044,7 @@ test("fan-outs are drawn in sequence, nested and beside other steps, and a clean
   for (const [index, [expected, words]] of Object.entries(shapes).entries()) {
     const steps = words.split(" ").map(([kind, parent, waits_with]) => [kind, { parent, waits_with }]);
     await createWorkflow("shapes", index, steps);
-    await open(`#/tasks/shapes/${index}-z`);
+    await open(`#/workflow/shapes/${index}-z`);
     await visible(heading(`${index}-z`));
     assert.equal(await drawnWorkflow(), expected);
   }
@@ -848,7 +1054,7 @@ test("fan-outs are drawn in sequence, nested and beside other steps, and a clean
   await settle("shapes/queues/locked-charge", "fail", { discard: true });
   await settle("shapes/queues/locked-unlock", "complete");
   await post("shapes/tasks/locked-charge:run");
-  await open("#/tasks/shapes/locked-ship");
+  await open("#/workflow/shapes/locked-ship");
   assert.equal(await page.locator(".step", { hasText: "Cleanup" }).locator("strong").textContent(), "unlock");
   assert.equal(await drawnWorkflow(), "charge > unlock > ship");
   await screenshot("cleanup");
@@ -867,7 +1073,7 @@ test("a stopped step offers a retry that names the cancelled steps, and warns be
   await button("Copy outside the workflow").click();
   await visible(button("Create a copy"));
   await button("Go back").click();
-  await page.locator(".heading").getByRole("button", { name: "Retry workflow" }).click();
+  await button("Retry workflow").click();
   assert.equal(await detail("Cancelled steps to revive").textContent(), "invoice gift-invoice");
   assert.equal(await detail("Dead-lettered steps to retry").textContent(), "charge gift-charge");
   await checkAppearance("retry-workflow");
@@ -878,13 +1084,13 @@ test("a stopped step offers a retry that names the cancelled steps, and warns be
 
 test("a stopped workflow, a stopped step and a dead-lettered step can be cancelled", async () => {
   const ways = {
-    workflow: ["notify", "Cancel workflow", "Cancel 4 steps"],
-    stopped: ["ship", "Cancel", "Cancel the step"],
-    dead: ["charge", "Cancel"],
+    workflow: ["workflow", "notify", "Cancel workflow", "Cancel 4 steps"],
+    stopped: ["tasks", "ship", "Cancel this step only", "Cancel the step"],
+    dead: ["tasks", "charge", "Cancel this step only"],
   };
-  for (const [name, [kind, ...labels]] of Object.entries(ways)) {
+  for (const [name, [view, kind, ...labels]] of Object.entries(ways)) {
     await declineOrder("steps", name);
-    await open(`#/tasks/steps/${name}-${kind}`);
+    await open(`#/${view}/steps/${name}-${kind}`);
     await visible(heading(`${name}-${kind}`));
     for (const label of labels) await button(label).click();
     if (name === "workflow") await visible(notice("Cancelled 4 steps."));
@@ -906,10 +1112,22 @@ test("a bulk delete says how many needed results it spared", async () => {
   await open("#/queues/steps/paid-charge/COMPLETED");
   await button("Delete all").click();
   await button("Delete 2 tasks").click();
-  await visible(notice("Deleted 2 tasks. Kept 1 result that a workflow still needs."));
+  await visible(notice("Deleted 2 tasks. Kept 1 step that a workflow still needs."));
   await listShows("paid-charge");
   await button("Delete all").click();
-  await visible(notice("No tasks to delete. Kept 1 result that a workflow still needs."));
+  await visible(notice("No tasks to delete. Kept 1 step that a workflow still needs."));
+});
+
+test("a delete by filter warns of the steps that a workflow still needs", async () => {
+  await createWorkflow("steps", "erased", ORDER);
+  await createTasks("steps/queues/erased-charge", 2);
+  await work("steps", "erased-charge", 3, () => ["complete"]);
+  await open("#/queues/steps/erased-charge");
+  await button("Delete all").click();
+  await visible(page.getByRole("dialog").getByText("Workflows still need 1 of these tasks"));
+  await screenshot("delete-needed");
+  await button("Delete 3 tasks").click();
+  await visible(notice("Deleted 3 tasks. This included 1 step that a workflow still needed."));
 });
 
 test("a queue lists its largest groups and why each waits, and then the overridden ones", async () => {

@@ -62,9 +62,14 @@ const FILES: &[(&str, &str, &str)] = &[
     module!("views/schedules.js"),
     module!("views/task.js"),
     module!("views/workers.js"),
+    module!("views/workflow.js"),
     module!("views/workflows.js"),
     module!("workflow/actions.js"),
+    module!("workflow/cards.js"),
+    module!("workflow/draw-card.js"),
     module!("workflow/graph.js"),
+    module!("workflow/read.js"),
+    module!("workflow/status.js"),
     module!("workflow/steps.js"),
 ];
 

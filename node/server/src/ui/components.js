@@ -20,6 +20,9 @@ export const queueLink = (item) => link(queueName(item), "queues", item.namespac
 export const taskLink = (namespace, id) => link(id, "tasks", namespace, id);
 
 /** @type {(namespace: string, id: string) => Content} */
+export const workflowLink = (namespace, id) => link(id, "workflow", namespace, id);
+
+/** @type {(namespace: string, id: string) => Content} */
 export const shortTaskLink = (namespace, id) => h("span", { class: "id", title: id }, taskLink(namespace, id));
 
 /** @type {(...text: Content[]) => Content} */

@@ -82,6 +82,15 @@ export function age(ms) {
   return duration(Math.max(0, ms - (ms % size)));
 }
 
+/**
+ * Rounded down to two units, for run times: "1 min 30 s".
+ * @type {(ms: number) => string}
+ */
+export const elapsed = (ms) =>
+  duration(Math.max(0, ms < 1_000 ? ms : ms - (ms % 1_000)))
+    .split(" ", 4)
+    .join(" ");
+
 /** @type {(bytes: number) => string} */
 export function byteSize(bytes) {
   const exponent = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));

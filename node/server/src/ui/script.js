@@ -12,6 +12,7 @@ import { recordView, recordsView } from "./views/records.js";
 import { schedulesView } from "./views/schedules.js";
 import { findTask, taskView } from "./views/task.js";
 import { workersView } from "./views/workers.js";
+import { workflowView } from "./views/workflow.js";
 import { workflowsView } from "./views/workflows.js";
 
 /**
@@ -22,6 +23,7 @@ const ROUTES = new Map([
   ["queues", [queueView, 2, "#/"]],
   ["tasks", [taskView, 2, "#/"]],
   ["workflows", [workflowsView, 0, "#/workflows"]],
+  ["workflow", [workflowView, 2, "#/workflows"]],
   ["workers", [workersView, 0, "#/workers"]],
   ["schedules", [schedulesView, 0, "#/schedules"]],
   ["records", [recordsView, 0, "#/records"]],

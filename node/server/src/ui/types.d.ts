@@ -22,7 +22,7 @@ export type StoredRecord = Complete<v1.RecordJson>;
 export type Group = Complete<v1.GroupJson>;
 export type GroupPage = { groups: Group[]; next_page_token: string; active_groups: number };
 export type QueueId = { namespace: string; queue: string };
-export type Count = { tasks: number; unfinished: number; before_ms?: number };
+export type Count = { tasks: number; unfinished: number; needed?: number; before_ms?: number };
 export type ListedWorker = { worker: string; namespace: string; queue: string; claimed_ago_ms: number };
 
 export interface FailureGroup {
@@ -102,18 +102,39 @@ export interface Route {
 
 export type StepCount = { state: State; steps: number };
 
-export interface ListedWorkflow {
+/** `id` is that of any step. */
+export type WorkflowId = { namespace: string; id: string };
+
+export interface WorkflowSummary {
   id: string;
-  queue: string;
   state: State;
   counts: StepCount[];
+  /** This and the failing step may be unspecified below feature level 10. */
+  status: string;
+  failing_step: string;
+  failing_error: string;
+}
+
+export interface ListedWorkflow extends WorkflowSummary {
+  queue: string;
   created_ms: number;
   failed_step: string;
   error: string;
 }
 
-export interface Workflow {
-  counts: StepCount[];
+export interface Workflow extends WorkflowSummary {
+  /** In creation order, so the last step comes first. */
   steps: Task[];
   next_page_token: string;
+}
+
+/** A box in the graph of a workflow. */
+export interface Card {
+  /** One step, many similar ones, or none for a gap where steps were removed. */
+  steps: Task[];
+  parent?: Card;
+  /** The card whose children this one shares. */
+  waitsWith?: Card;
+  /** Whether its steps were created after the workflow. */
+  isAdded: boolean;
 }

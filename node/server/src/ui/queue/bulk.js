@@ -25,15 +25,26 @@ const BULK_ACTIONS = [
 const IDS_PER_CALL = 1_000;
 
 /** @type {(bulk: BulkAction, count: Count, scope: Content, signal: AbortSignal) => Promise<boolean>} */
-function confirmAction({ label, action }, { tasks, unfinished }, scope, signal) {
+function confirmAction({ label, action }, { tasks, unfinished, needed = 0 }, scope, signal) {
   const loss = unfinished > 0 && `This includes ${plural(unfinished, "unfinished task")}. `;
-  const warning = action === "DELETE" && h("p", { class: "danger" }, loss, "Deleting cannot be undone.");
+  const need = needed > 0 && `Workflows still need ${number(needed)} of these tasks, and may never finish. `;
+  const finished = tasks - unfinished;
+  const warning =
+    action === "DELETE"
+      ? h("p", { class: "danger" }, loss, need, "Deleting cannot be undone.")
+      : action === "CANCEL" &&
+        finished > 0 &&
+        h("p", {}, `This includes ${plural(finished, "dead-lettered or stopped step")}.`);
   const style = action === "RUN" ? "primary" : "destructive";
   return askToConfirm(`${label} ${plural(tasks, "task")}`, style, [scope, warning], signal);
 }
 
 /** @type {(spared: number) => string} */
-const sparedNote = (spared) => (spared > 0 ? ` Kept ${plural(spared, "result")} that a workflow still needs.` : "");
+const sparedNote = (spared) => (spared > 0 ? ` Kept ${plural(spared, "step")} that a workflow still needs.` : "");
+
+/** @type {(needed: number) => string} */
+const neededNote = (needed) =>
+  needed > 0 ? ` This included ${plural(needed, "step")} that a workflow still needed.` : "";
 
 /**
  * The states that an action selects. Empty means all. Only failed tasks are retried, unless another state is chosen.
@@ -77,19 +88,19 @@ async function actOnMatching(bulk, id, filter, signal, group) {
   const later = `Tasks that are created, fail or finish after this count are ${count.before_ms ? "left out" : "included"}.`;
   const scope = [details(entries, "scope"), footnote(later)];
   if (!(await confirmAction(bulk, count, scope, signal))) return;
-  let [changed, spared, more] = [0, 0, true];
+  let [changed, spared, needed, more] = [0, 0, 0, true];
   try {
     // Retried tasks can fail and match again, so `more` alone might never end.
     while (more && changed < count.tasks) {
       notify(`${bulk.done} ${number(changed)} of ${plural(count.tasks, "task")}…`);
-      /** @type {{ tasks: number, spared: number, more: boolean }} */
+      /** @type {{ tasks: number, spared: number, needed: number, more: boolean }} */
       const response = await post(`${route}:act`, body);
-      [changed, more] = [changed + response.tasks, response.more];
+      [changed, needed, more] = [changed + response.tasks, needed + response.needed, response.more];
       // Each call meets the same spared tasks again.
       spared = Math.max(spared, response.spared);
     }
   } finally {
-    const outcome = `${bulk.done} ${plural(changed, "task")}.${sparedNote(spared)}`;
+    const outcome = `${bulk.done} ${plural(changed, "task")}.${neededNote(needed)}${sparedNote(spared)}`;
     notify(more && changed === 0 ? "" : `${outcome}${more ? " More may still match." : ""}`);
     refresh();
   }
@@ -126,14 +137,17 @@ async function actOnSelected(bulk, id, tasks, signal, onDone) {
   );
   if (!(await confirmAction(bulk, count, scope, signal))) return;
   const errors = [];
+  let goesOn = false;
   for (let start = 0; start < ids.length; start += IDS_PER_CALL) {
     const body = { action: bulk.action, ids: ids.slice(start, start + IDS_PER_CALL) };
-    /** @type {{ results: { error?: { message: string } }[] }} */
+    /** @type {{ results: { done?: { workflow_continues: boolean }, error?: { message: string } }[] }} */
     const { results } = await post(`${resource(id.namespace, "tasks")}:act`, body);
     errors.push(...results.flatMap(({ error }) => error?.message ?? []));
+    goesOn ||= results.some(({ done }) => done?.workflow_continues);
   }
   onDone();
-  const outcome = `${bulk.done} ${plural(ids.length - errors.length, "task")}.`;
+  const note = goesOn ? " Other steps of their workflows go on." : "";
+  const outcome = `${bulk.done} ${plural(ids.length - errors.length, "task")}.${note}`;
   if (errors.length > 0) throw new Error(`${outcome} ${number(errors.length)} failed: ${errors[0]}`);
   notify(outcome);
 }

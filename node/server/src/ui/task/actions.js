@@ -1,19 +1,23 @@
 // The buttons on a task's page.
 
-/** @import { Content, Task } from "../types.js" */
+/** @import { Content, Task, Workflow } from "../types.js" */
 import { post, remove } from "../api.js";
 import { button } from "../components.js";
 import { askToConfirm } from "../dialog.js";
 import { byId, h } from "../dom.js";
 import { goTo, refresh } from "../live.js";
+import { notify } from "../messages.js";
 import { UNFINISHED } from "../states.js";
 import { queueUrl, resource } from "../urls.js";
 import { retryWorkflow } from "../workflow/actions.js";
-import { awaitsRedrive, isBlocked, isStopped } from "../workflow/steps.js";
+import { awaitsRedrive, isBlocked, isStopped, otherUnfinished } from "../workflow/steps.js";
 import { createTask } from "./editor.js";
 
-/** @type {(task: Task, signal: AbortSignal) => Content} */
-export function taskButtons(task, signal) {
+/**
+ * `workflow` is undefined for a task on its own, and an error if its workflow could not be read.
+ * @type {(task: Task, workflow: Workflow | Error | undefined, signal: AbortSignal) => Content}
+ */
+export function taskButtons(task, workflow, signal) {
   const route = resource(task.namespace, "tasks", task.id);
   const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state);
   const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state);
@@ -24,14 +28,20 @@ export function taskButtons(task, signal) {
 
   /** @type {(verb: string) => Promise<void>} */
   async function send(verb) {
-    await post(`${route}:${verb}`);
+    /** @type {{ workflow_continues: boolean }} */
+    const { workflow_continues } = await post(`${route}:${verb}`);
+    if (workflow_continues) notify("Cancelled this step only. Other steps of its workflow go on.");
     byId("title").focus();
     refresh();
   }
 
   async function cancel() {
-    const warning = "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them.";
-    if (!isStopped(task) || (await confirm("Cancel the step", warning))) await send("cancel");
+    const mayGoOn = workflow instanceof Error || (workflow && otherUnfinished(task, workflow) > 0);
+    const warnings = [
+      isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
+      mayGoOn && "Earlier, parallel and cleanup steps go on. To stop them too, go back and cancel the workflow.",
+    ];
+    if (!warnings.some(Boolean) || (await confirm("Cancel the step", warnings))) await send("cancel");
   }
 
   async function rerun() {
@@ -54,7 +64,8 @@ export function taskButtons(task, signal) {
     isBlocked(task)
       ? canRetry && button("Retry workflow", () => retryWorkflow(task, signal), "primary")
       : (canRetry || canRunNow) && button(canRetry ? "Retry" : "Run now", () => send("run"), "primary"),
-    (UNFINISHED.includes(task.state) || awaitsRedrive(task)) && button("Cancel", cancel),
+    (UNFINISHED.includes(task.state) || awaitsRedrive(task)) &&
+      button(workflow ? "Cancel this step only" : "Cancel", cancel),
     button("Rerun", rerun),
     button("Delete", deleteTask),
   ];

@@ -1,6 +1,6 @@
 // A view of a list within one namespace.
 
-/** @import { Content, Listed, Query, Route, View } from "../types.js" */
+/** @import { Content, Listed, Page, Query, Route, View } from "../types.js" */
 import { getPage, listNamespaces } from "../api.js";
 import { heading, tabs, textField } from "../components.js";
 import { formValues, h } from "../dom.js";
@@ -25,15 +25,18 @@ let lastNamespace;
  * @param {K} options.kind
  * @param {boolean} options.isLive
  * @param {Query} [options.query]
+ * @param {(read: (query?: Query) => Promise<Page<Listed[K]>>) => Promise<Page<Listed[K]>>} [options.readPage] Reads a page
+ *   if one fixed query is not enough.
  * @param {() => Content} [options.fields] Further inputs, whose values follow the namespace in the URL.
  * @param {(list: PagedList<Listed[K]>, namespace: string) => Content} options.renderList
  * @returns {View}
  */
-export function namespacedView({ segments: [namespace], signal }, { kind, isLive, query, fields, renderList }) {
+export function namespacedView({ segments: [namespace], signal }, options) {
+  const { kind, isLive, query, readPage = (read) => read(query), fields, renderList } = options;
   const title = fieldLabel(kind);
   const list = new PagedList(
     kind,
-    (paging) => getPage(resource(namespace), kind, { ...query, ...paging }, signal),
+    (paging) => readPage((filter) => getPage(resource(namespace), kind, { ...filter, ...paging }, signal)),
     () => isLive,
   );
   const onsubmit = action((event) => goTo(viewUrl(kind, ...Object.values(formValues(event)))));

@@ -1,6 +1,6 @@
 // One task: its state, fields, errors and payload.
 
-/** @import { Content, Group, Route, Task, View } from "../types.js" */
+/** @import { Content, Group, Route, Task, View, Workflow } from "../types.js" */
 import { get, hasReason, ifAllowed, listNamespaces, withoutBytes } from "../api.js";
 import {
   breadcrumb,
@@ -21,7 +21,7 @@ import { UNFINISHED } from "../states.js";
 import { taskButtons } from "../task/actions.js";
 import { attemptsSection } from "../task/attempts.js";
 import { explainState } from "../task/explanation.js";
-import { workflowSection } from "../task/workflow.js";
+import { workflowNote, workflowOf } from "../task/workflow.js";
 import { resource } from "../urls.js";
 
 /** @typedef {Record<string, { description?: string }>} Schema */
@@ -117,11 +117,12 @@ function errorSections(task) {
   });
 }
 
-/** @type {(task: Task, mayRead: boolean, group?: Group) => Content} */
-function taskBody(task, mayRead, group) {
+/** @type {(task: Task, mayRead: boolean, workflow?: Workflow | Error, group?: Group) => Content} */
+function taskBody(task, mayRead, workflow, group) {
   const [lastError, ...earlierErrors] = mayRead ? errorSections(task) : [];
   return [
     h("p", { class: "lead" }, explainState(task, group)),
+    workflow && workflowNote(task, workflow),
     taskDetails(task, mayRead),
     attemptsSection(task),
     lastError,
@@ -132,7 +133,7 @@ function taskBody(task, mayRead, group) {
 }
 
 /** @type {(route: Route) => View} */
-export function taskView({ segments: [namespace, id], query, signal }) {
+export function taskView({ segments: [namespace, id], signal }) {
   const route = resource(namespace, "tasks", id);
   /** @type {Task | undefined} */
   let task;
@@ -140,16 +141,16 @@ export function taskView({ segments: [namespace, id], query, signal }) {
   let group;
   let version = "";
   let mayRead = true;
-  const workflow = workflowSection(namespace, id, signal);
+  /** @type {Workflow | Error | undefined} */
+  let workflow;
 
   return {
     title: id,
-    reveal: query.has("workflow") ? "#workflow" : undefined,
     async load() {
       // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
       /** @type {Task} */
       const basic = await get(route);
-      await workflow.load(basic);
+      workflow = await workflowOf(basic, signal);
       // The task's wait reason does not say whether its queue or its group is paused.
       if (basic.group && UNFINISHED.includes(basic.state))
         [group] = (await listGroups(basic, { group: basic.group }, signal)).groups;
@@ -163,8 +164,8 @@ export function taskView({ segments: [namespace, id], query, signal }) {
     },
     render: () => [
       breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
-      heading(id, task && stateBadge(task.state), task && taskButtons(task, signal)),
-      task && [taskBody(task, mayRead, group), workflow.render(task)],
+      heading(id, task && stateBadge(task.state), task && taskButtons(task, workflow, signal)),
+      task && taskBody(task, mayRead, workflow, group),
     ],
   };
 }

@@ -1,55 +1,62 @@
-// The workflows of a namespace by state, newest first.
+// The workflows of a namespace by status, newest first.
 
-/** @import { Column, Content, ListedWorkflow, Route, View } from "../types.js" */
-import { badge, queueLink, tabs, taskLink, timestampWithAge } from "../components.js";
-import { h } from "../dom.js";
-import { errorSummary, number } from "../format.js";
-import { STATES } from "../states.js";
+/** @import { Column, Content, ListedWorkflow, Page, Query, Route, View } from "../types.js" */
+import { hasReason } from "../api.js";
+import { queueLink, tabs, taskLink, timestampWithAge, workflowLink } from "../components.js";
+import { errorSummary } from "../format.js";
 import { viewUrl } from "../urls.js";
+import { STATUSES, reportsStatus, statusBadge, statusOf, stepsByState } from "../workflow/status.js";
 import { namespacedView } from "./namespaced.js";
 
-/** @type {typeof STATES} */
-const WORKFLOW_STATES = {
-  RUNNING: STATES.RUNNING,
-  DISCARDED: ["Stopped", "danger"],
-  CANCELLED: STATES.CANCELLED,
-  COMPLETED: STATES.COMPLETED,
-};
-
-/** @type {(workflow: ListedWorkflow) => Content} */
-const stepsByState = ({ counts }) =>
-  counts.map(({ state, steps }) => `${number(steps)} ${STATES[state][0].toLowerCase()}`).join(", ");
+/** @type {(namespace: string, workflow: ListedWorkflow) => Content} */
+function failingStep(namespace, workflow) {
+  const [id, error] = reportsStatus(workflow)
+    ? [workflow.failing_step, workflow.failing_error]
+    : [workflow.failed_step, workflow.error];
+  return id && [taskLink(namespace, id), " failed", error && `: ${errorSummary(error)}`];
+}
 
 /** @type {(namespace: string) => Column<ListedWorkflow>[]} */
 const workflowColumns = (namespace) => [
-  ["Workflow", "", ({ id }) => h("a", { href: `${viewUrl("tasks", namespace, id)}?workflow` }, id)],
-  ["State", "", ({ state }) => badge(...WORKFLOW_STATES[state])],
+  ["Workflow", "", ({ id }) => workflowLink(namespace, id)],
+  ["Status", "", statusBadge],
   ["Last step's queue", "wider text", ({ queue }) => queueLink({ namespace, queue })],
-  ["Steps", "stacked text", stepsByState],
+  ["Steps", "stacked text", ({ counts }) => stepsByState(counts)],
   ["Created", "stacked", ({ created_ms }) => timestampWithAge(created_ms)],
-  [
-    "Failed step",
-    "stacked text below",
-    ({ failed_step, error }) =>
-      failed_step && [taskLink(namespace, failed_step), " failed", error && `: ${errorSummary(error)}`],
-  ],
+  ["Failing step", "stacked text below", (workflow) => failingStep(namespace, workflow)],
 ];
+
+/**
+ * A store below feature level 10 filters only by state. During an upgrade, an older member rejects the field itself.
+ * @type {(status: string, read: (query?: Query) => Promise<Page<ListedWorkflow>>) => Promise<Page<ListedWorkflow>>}
+ */
+async function readWithStatus(status, read) {
+  try {
+    return await read({ statuses: status });
+  } catch (error) {
+    if (!status || !hasReason(error, "FEATURE_NOT_ACTIVE", "INVALID_FIELD")) throw error;
+    const page = await read({ states: STATUSES[status].state });
+    return { ...page, items: page.items.filter((workflow) => statusOf(workflow) === status) };
+  }
+}
 
 /** @type {(route: Route) => View} */
 export function workflowsView(route) {
-  const [, state = ""] = route.segments;
+  const [, segment] = route.segments;
+  // Links that were shared from earlier releases name a state.
+  const status = segment === "DISCARDED" ? "STUCK" : Object.hasOwn(STATUSES, segment) ? segment : "";
   return namespacedView(route, {
     kind: "workflows",
     isLive: true,
-    query: { states: state },
+    readPage: (read) => readWithStatus(status, read),
     renderList(list, namespace) {
-      const links = ["", ...Object.keys(WORKFLOW_STATES)].map((one) => ({
-        content: one ? WORKFLOW_STATES[one][0] : "All",
+      const links = ["", ...Object.keys(STATUSES)].map((one) => ({
+        content: one ? STATUSES[one].label : "All",
         href: viewUrl("workflows", namespace, one),
-        isCurrent: one === state,
+        isCurrent: one === status,
       }));
-      const empty = state ? "No workflows in this state." : `No workflows in namespace ${namespace}.`;
-      return [tabs("Workflow states", links), list.render(workflowColumns(namespace), ({ id }) => id, empty)];
+      const empty = `No ${status && `${STATUSES[status].label.toLowerCase()} `}workflows in namespace ${namespace}.`;
+      return [tabs("Workflow statuses", links), list.render(workflowColumns(namespace), ({ id }) => id, empty)];
     },
   });
 }

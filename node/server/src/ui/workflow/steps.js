@@ -1,6 +1,7 @@
 // What can be done with a step of a workflow.
 
-/** @import { Task } from "../types.js" */
+/** @import { Task, Workflow } from "../types.js" */
+import { UNFINISHED, stepCount } from "../states.js";
 
 /**
  * Whether the store cancelled the step because an earlier one failed. Only the error tells that from a user's cancel.
@@ -12,10 +13,15 @@ export const isStopped = ({ state, error }) => state === "CANCELLED" && error.st
  * Whether running the step would skip an earlier one, which the store rejects.
  * @type {(task: Task) => boolean}
  */
-export const isBlocked = (task) => task.needs_success && task.children + task.children_failed > 0;
+export const isBlocked = (task) =>
+  task.cleanup ? task.state === "PENDING" : task.needs_success && task.children + task.children_failed > 0;
 
 /**
  * Whether a redrive would run the step. It can then be cancelled, although it has finished.
  * @type {(task: Task) => boolean}
  */
 export const awaitsRedrive = (task) => task.step && (task.state === "DISCARDED" || isStopped(task));
+
+/** @type {(task: Task, workflow: Workflow) => number} */
+export const otherUnfinished = (task, { counts }) =>
+  stepCount(counts, UNFINISHED) - Number(UNFINISHED.includes(task.state));
