@@ -1,7 +1,7 @@
 //! Checks the behaviour that earlier programs rely on, in both ways to upgrade: the previous release's client tests
 //! run against today's clients and store, and the clients of earlier releases against today's store.
 
-use crate::build::baseline::{self, Baseline, LEVEL_7, LEVEL_8};
+use crate::build::baseline::{self, Baseline, LEVEL_7, LEVEL_8, LEVEL_9};
 use crate::build::cargo::{NODE, compile, harness, workspace};
 use crate::build::go::go;
 use crate::build::python::{self, PACKAGE as PYTHON};
@@ -40,6 +40,11 @@ const CASES_SAMPLE: [&str; 3] = [
     "cases/test_workflows.py",
 ];
 
+/// Today's files with workflow programs that use only the API of level 9.
+const PYTHON_PROGRAMS: &str = "tests/test_compat_workflows.py";
+const TYPESCRIPT_PROGRAMS: &str = "test/compat-workflows.test.ts";
+const GO_PROGRAMS: &str = "compat_workflows_test.go";
+
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
 const OUTDATED: [[&str; 3]; 1] = [
     // An earlier client does not call the operations that were added since.
@@ -65,6 +70,11 @@ pub async fn check(is_sample: bool) -> Result<()> {
             step(&title, today.serve_clients_of(release)).await?;
         }
     }
+    let title = format!(
+        "Workflow programs with the clients of {:.8}",
+        LEVEL_9.commit
+    );
+    step(&title, today.run_programs_with(&LEVEL_9)).await?;
     let title = format!("The client tests of {:.8}", previous.commit);
     step(&title, today.run_tests_of(previous)).await
 }
@@ -156,6 +166,33 @@ impl Today {
                 format!("{:?}", root.join(GO).join("driver")),
             );
         pytest(&mut cases).await
+    }
+
+    /// The check of each language runs the same programs with today's client. A sample has only Python's.
+    async fn run_programs_with(&self, release: &Baseline) -> Result<()> {
+        let copy = copy_of(release).await?;
+        let root = copy.path();
+        for (dir, file) in [
+            (PYTHON, PYTHON_PROGRAMS),
+            (TYPESCRIPT, TYPESCRIPT_PROGRAMS),
+            (GO, GO_PROGRAMS),
+        ] {
+            fs::copy(workspace().join(dir).join(file), root.join(dir).join(file))?;
+        }
+        pytest(self.pytest(root, PYTHON)?.arg(PYTHON_PROGRAMS)).await?;
+        if self.is_sample {
+            return Ok(());
+        }
+        let compiled = Path::new("dist")
+            .join(TYPESCRIPT_PROGRAMS)
+            .with_extension("js");
+        let mut node = program("node", ["--test"]);
+        node.arg(compiled)
+            .current_dir(build_typescript(root).await?);
+        output(node.env("TASKSTORE", &self.node)).await?;
+        let mut tests = go(["test", "-count=1", "-run=CompatWorkflow"]);
+        tests.current_dir(root.join(GO));
+        output(tests.env("TASKSTORE", &self.node)).await.map(drop)
     }
 
     async fn reject_half_a_batch(&self, release: &Baseline) -> Result<()> {
