@@ -14,6 +14,8 @@ import (
 	v1 "taskstore.dev/go/internal/v1"
 )
 
+const maxFailingErrorBytes = 256
+
 var errRecorder = fmt.Errorf("taskstore: a Recorder only creates, completes and reads tasks: %w", errors.ErrUnsupported)
 
 // Recorder captures what a producer creates, for tests. See [Queue.Recorded] and [Recorder.RunAll].
@@ -198,7 +200,7 @@ func (r *Recorder) writeOnce(ctx context.Context, steps Steps, transaction Trans
 	exists := slices.ContainsFunc(r.tasks, func(task *recorded) bool { return steps.has(task.ID) })
 	r.mu.Unlock()
 	if !exists {
-		_, err = r.Store.Write(ctx, transaction)
+		err = r.Store.writeSteps(ctx, steps, transaction)
 	}
 	return err
 }
@@ -243,8 +245,25 @@ func (r *Recorder) workflow(task *recorded, onlyChildren bool) v1.Workflow {
 			state = own
 		}
 	}
-	if !state.Finished() {
-		state = StateRunning
+	var dead v1.Task
+	for _, one := range r.tasks {
+		isOne := func(step v1.Task) bool { return step.ID == one.ID }
+		if State(one.State) == StateDiscarded && slices.ContainsFunc(steps, isOne) {
+			dead = one.Task
+			break
+		}
 	}
-	return v1.Workflow{ID: task.ID, State: v1.Enum(state), Steps: steps}
+	status := WorkflowStatusCompleted
+	switch {
+	case !state.Finished() && dead.ID != "":
+		state, status = StateRunning, WorkflowStatusFailing
+	case !state.Finished():
+		state, status = StateRunning, WorkflowStatusRunning
+	case State(task.State) != StateCompleted || task.Cleanup && task.ChildrenFailed > 0:
+		status = WorkflowStatusStuck
+	}
+	return v1.Workflow{
+		ID: task.ID, State: v1.Enum(state), Steps: steps,
+		Status: v1.Enum(status), FailingStep: dead.ID, FailingError: truncate(dead.Error, maxFailingErrorBytes),
+	}
 }

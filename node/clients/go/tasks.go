@@ -106,9 +106,14 @@ func (s *Store) Tasks(ctx context.Context, queue string, options ListOptions) it
 	})
 }
 
-// Cancel cancels a task. A running handler is cancelled in about a second.
+// Cancel cancels a task. A running handler is cancelled in about a second. Given a workflow's id, it cancels only its
+// last step: see [Store.CancelWorkflow].
 func (s *Store) Cancel(ctx context.Context, id string) error {
-	return s.transport.send(ctx, post(taskPath(id)+":cancel", struct{}{}), &struct{}{})
+	response, err := call[v1.SettleResponse](ctx, s, post(taskPath(id)+":cancel", struct{}{}))
+	if err == nil && response.WorkflowContinues {
+		s.log.Warn("taskstore: cancelled only one step; its workflow continues. To stop all steps, use CancelWorkflow", "id", id)
+	}
+	return err
 }
 
 // RunNow runs a waiting task now, or retries (redrives) a discarded or cancelled one.

@@ -111,6 +111,25 @@ func (s Steps) transaction() (Transaction, error) {
 	return Transaction{Effects: effects}, err
 }
 
+// writeSteps commits the transaction of a workflow. If no step has a flag, it flags a first step, or the store would take
+// the steps for plain dependencies.
+func (s *Store) writeSteps(ctx context.Context, all Steps, plain Transaction) error {
+	hasFlag := func(one step) bool {
+		return one.options.NeedsSuccess || one.options.Cleanup || one.options.WaitsWith != ""
+	}
+	if n := len(all.steps) - 1; n > 0 && !slices.ContainsFunc(all.steps, hasFlag) {
+		first := all.steps[n].createEffect
+		first.options.NeedsSuccess = true
+		_, err := s.Write(ctx, Transaction{Effects: append(plain.Effects[:n:n], first)})
+		// Stores below feature level 8 reject the flag.
+		if e := (*Error)(nil); !errors.As(err, &e) || e.Reason != "FEATURE_NOT_ACTIVE" && e.Reason != "INVALID_FIELD" {
+			return err
+		}
+	}
+	_, err := s.Write(ctx, plain)
+	return err
+}
+
 func (s Steps) has(id any) bool {
 	return slices.ContainsFunc(s.steps, func(one step) bool { return one.options.ID == id })
 }
@@ -125,8 +144,7 @@ func (s *Store) CreateWorkflow(ctx context.Context, first Steps, later ...Steps)
 	if err != nil {
 		return "", err
 	}
-	_, err = s.Write(ctx, transaction)
-	return all.steps[0].options.ID, err
+	return all.steps[0].options.ID, s.writeSteps(ctx, all, transaction)
 }
 
 // EnsureWorkflow is an idempotent [Store.CreateWorkflow]: if a step's id exists, it succeeds and creates nothing. The
@@ -144,7 +162,7 @@ func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps)
 	if s.recorder != nil {
 		return last.options.ID, s.recorder.writeOnce(ctx, all, transaction)
 	}
-	_, err = s.Write(ctx, transaction)
+	err = s.writeSteps(ctx, all, transaction)
 	// Any other id is that of a task which holds a step's unique key.
 	if e := (*Error)(nil); errors.As(err, &e) && e.Is(ErrDuplicate) && all.has(e.Facts["id"]) {
 		err = nil
@@ -155,9 +173,19 @@ func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps)
 // Workflows lists the workflows in these states, or all, newest first. Those that a dead letter has stopped are
 // StateDiscarded. An error ends the sequence.
 func (s *Store) Workflows(ctx context.Context, states ...State) iter.Seq2[ListedWorkflow, error] {
+	return s.listWorkflows(ctx, "states", convert[string](states))
+}
+
+// WorkflowsByStatus is like [Store.Workflows], and selects by status, such as [WorkflowStatusStuck]. It requires feature
+// level 10.
+func (s *Store) WorkflowsByStatus(ctx context.Context, statuses ...WorkflowStatus) iter.Seq2[ListedWorkflow, error] {
+	return s.listWorkflows(ctx, "statuses", convert[string](statuses))
+}
+
+func (s *Store) listWorkflows(ctx context.Context, field string, values []string) iter.Seq2[ListedWorkflow, error] {
 	query := url.Values{}
-	if len(states) > 0 {
-		query.Set("states", strings.Join(convert[string](states), ","))
+	if len(values) > 0 {
+		query.Set(field, strings.Join(values, ","))
 	}
 	return paginate(ctx, s, "/workflows", query, func(page *v1.ListWorkflowsResponse) ([]ListedWorkflow, string) {
 		return readAll(page.Workflows, readListedWorkflow), page.NextPageToken
@@ -173,6 +201,10 @@ type Workflow struct {
 	State State
 	// Steps have their payloads and results. A step comes before those that it waits for.
 	Steps []TaskInfo
+	// Status is what the workflow is doing. Like the next two, it requires feature level 10.
+	Status WorkflowStatus
+	// FailingStep is the id of a dead-lettered step, or else of a retrying one. FailingError is the start of its error.
+	FailingStep, FailingError string
 }
 
 // Workflow returns the workflow that a task belongs to.
@@ -190,6 +222,7 @@ func (s *Store) workflow(ctx context.Context, id string, children bool) (workflo
 	query := url.Values{"view": {"FULL"}, "children": {strconv.FormatBool(children)}}
 	read := func(page *v1.Workflow) ([]TaskInfo, string) {
 		workflow.ID, workflow.State = page.ID, State(page.State)
+		workflow.Status, workflow.FailingStep, workflow.FailingError = WorkflowStatus(page.Status), page.FailingStep, page.FailingError
 		return readAll(page.Steps, readTaskInfo), page.NextPageToken
 	}
 	for task, err := range paginate(ctx, s, "/workflows/"+escape(id), query, read) {
@@ -199,6 +232,11 @@ func (s *Store) workflow(ctx context.Context, id string, children bool) (workflo
 		workflow.Steps = append(workflow.Steps, task)
 	}
 	return workflow, nil
+}
+
+// CancelWorkflow cancels all steps of the workflow that a task belongs to, and returns the number of steps changed.
+func (s *Store) CancelWorkflow(ctx context.Context, id string) (int, error) {
+	return s.ActOnWorkflow(ctx, ActionCancel, id)
 }
 
 // ActOnWorkflow retries, cancels or deletes the workflow that a task belongs to, and returns the number of steps

@@ -46,6 +46,8 @@ def test_failure_stops_all_later_steps_but_no_parallel_branch(backend: Backend) 
     assert sorted(backend.run(last)) == ["charge", "index", "order", "report"]
     assert {backend.outcome(one) for one in ("ship", "invoice", "notify")} == {STOPPED}
     assert backend.driver.call("workflow", id="order") == ["notify", "DISCARDED", 7]
+    status, failing_step, error = backend.driver.call("workflow_status", id="order")
+    assert (status, failing_step, error) == ("STUCK", "charge", backend.outcome("charge")[1])
 
 
 def test_cleanup_steps_run_and_pass_the_failure_on(backend: Backend) -> None:
@@ -113,10 +115,12 @@ def test_test_helper_agrees_with_the_store_on_random_workflows(case: Case, clien
         backend.run(*(backend.create(*parts) for parts in workflows))
         seen: dict[str, object] = {}
         for one in ids:
-            commands = [driver.send(call, id=one) for call in ("get", "children", "workflow")]
-            task, children, workflow = map(driver.value, commands)
+            commands = [
+                driver.send(call, id=one) for call in ("get", "children", "workflow", "workflow_status")
+            ]
+            task, children, workflow, status = map(driver.value, commands)
             starts = [event["children_failed"] for event in driver.events("started", id=one)]
-            seen[one] = task["state"], task["error"], starts, children, workflow
+            seen[one] = task["state"], task["error"], starts, children, workflow, status
         return seen
 
     expected = observe(Backend(case.start(client), is_test_helper=False))

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import pytest
+
 from harness.driver import Driver, as_json
+from harness.faults import lose_response, reject
+from harness.proxy import Proxy
 from harness.store import Store
+from harness.wait import until
 from harness.workflows import nodes, step
+
+ALL_ALWAYS = nodes(step("charge", unique_key="cart-7"), step("report", always=True))
+"""No step of this workflow needs a flag to wait."""
 
 
 def test_workflow_stops_at_a_failed_step_and_resumes(driver: Driver, store: Store) -> None:
@@ -44,6 +52,66 @@ def test_exist_ok_does_not_hide_a_taken_unique_key(driver: Driver, store: Store)
     steps = nodes(step("charge", unique_key="cart-7"), "ship")
     assert driver.error("create_workflow", steps=steps, exist_ok=True)["reason"] == "DUPLICATE"
     assert store.stats()["created_total"] == 1
+
+
+@pytest.mark.parametrize("exist_ok", [False, True])
+def test_taken_unique_key_rejects_a_workflow_of_always_steps(
+    driver: Driver, store: Store, *, exist_ok: bool
+) -> None:
+    store.create("holder", unique_key="cart-7")
+    assert driver.error("create_workflow", steps=ALL_ALWAYS, exist_ok=exist_ok)["reason"] == "DUPLICATE"
+    assert store.stats()["created_total"] == 1
+
+
+def test_workflow_of_always_steps_is_resent_safely(driver: Driver, store: Store, proxy: Proxy) -> None:
+    proxy.inject("write", lose_response)
+    assert driver.call("create_workflow", steps=ALL_ALWAYS) == "report"
+    assert [store.task(one)["needs_success"] for one in ("charge", "report")] == [True, False]
+    assert store.stats()["created_total"] == 2
+
+
+@pytest.mark.parametrize("reason", ["FEATURE_NOT_ACTIVE", "INVALID_FIELD"])
+def test_workflow_of_always_steps_needs_no_flag_on_an_older_store(
+    driver: Driver, store: Store, proxy: Proxy, reason: str
+) -> None:
+    proxy.inject("write", reject(reason))
+    assert driver.call("create_workflow", steps=ALL_ALWAYS) == "report"
+    assert not store.task("charge")["needs_success"]
+    # After an upgrade, a second delivery has the flag.
+    assert driver.call("create_workflow", steps=ALL_ALWAYS, exist_ok=True) == "report"
+    assert store.stats()["created_total"] == 2
+
+
+def test_cancel_warns_if_the_workflow_continues(driver: Driver, store: Store) -> None:
+    store.create("plain")
+    driver.call("create_workflow", steps=nodes("reserve", "book"))
+    driver.call("create_workflow", steps=nodes("charge", "ship", "tell"))
+    for one in "plain", "reserve", "tell":
+        driver.call("cancel", id=one)
+    until(lambda: "tell" in driver.stderr, "the warning")
+    assert driver.stderr.lower().replace("_", "").count("use cancelworkflow") == 1
+    assert store.task("charge")["state"] == "AVAILABLE"
+    assert driver.call("cancel_workflow", id="tell") == 2
+    assert driver.claim() == []
+
+
+def test_workflows_are_listed_by_status(driver: Driver, store: Store) -> None:
+    def fail(**fields: object) -> None:
+        [task] = driver.claim()
+        body = {"lease_token": task["lease_token"], "error": "declined", **fields}
+        store.request("POST", f"/tasks/{task['id']}:fail", body)
+
+    driver.call("create_workflow", steps=nodes("dead", "STUCK"))
+    fail(discard=True)
+    driver.call("create_workflow", steps=nodes("retrying", "FAILING"))
+    fail(retry_after_ms=600_000)
+    driver.call("create_workflow", steps=nodes({}, "CANCELLED"))
+    driver.call("cancel_workflow", id="CANCELLED")
+    driver.call("create_workflow", steps=nodes({}, "RUNNING"))
+    for status, failing in {"STUCK": "dead", "FAILING": "retrying", "CANCELLED": "", "RUNNING": ""}.items():
+        [listed] = driver.call("workflows", status=status)
+        assert (listed["id"], listed["status"], listed["failing_step"]) == (status, status, failing)
+        assert driver.call("workflow_status", id=status) == [status, failing, failing and "declined"]
 
 
 def test_retry_resumes_every_branch_without_repeating_the_cleanup(driver: Driver) -> None:

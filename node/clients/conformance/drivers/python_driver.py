@@ -170,10 +170,15 @@ class Driver:
             case "child_results":
                 return await TypedQueue(queue, kind=command.get("kind", "")).child_results(store, task_id)
             case "workflows":
-                workflows = await store.workflows(states=command.get("state", ()), limit=None)
-                return [
-                    {"id": one.id, "state": one.state, "failed_step": one.failed_step} for one in workflows
-                ]
+                states, statuses = command.get("state", ()), command.get("status", ())
+                fields = "id", "state", "failed_step", "status", "failing_step"
+                workflows = await store.workflows(states=states, statuses=statuses, limit=None)
+                return [{field: getattr(one, field) for field in fields} for one in workflows]
+            case "workflow_status":
+                workflow = await store.workflow(task_id)
+                return [workflow.status, workflow.failing_step, workflow.failing_error]
+            case "cancel_workflow":
+                return await store.cancel_workflow(task_id)
             case "children":
                 return [[task.id, task.result] for task in await store.children(task_id)]
             case "workflow":

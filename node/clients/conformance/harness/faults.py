@@ -72,6 +72,8 @@ class Status(NamedTuple):
 
 STATUSES = {
     "COMPACTED": Status(410, 11),
+    "FEATURE_NOT_ACTIVE": Status(501, 12),
+    "INVALID_FIELD": Status(400, 3),
     "NOT_ALLOWED": Status(403, 7),
     "NOT_READY": Status(503, 14),
     "NO_LEADER": Status(503, 14),

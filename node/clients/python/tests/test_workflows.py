@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import pickle
 from contextlib import contextmanager
 from contextvars import ContextVar
+from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, Member, until
 from pydantic import BaseModel
 from test_worker import running_worker
 
 from taskstore import (
     Complete,
     Create,
+    DuplicateError,
     Failure,
     NewTask,
     Release,
@@ -82,6 +85,60 @@ def test_a_handler_process_pauses_its_group(store: Store) -> None:
         until(lambda: store.groups("mail", group="acme")[0].paused_until)
     store.pause_group("mail", "acme", 0)
     until(lambda: not store.groups("mail", group="acme")[0].paused)
+
+
+def call_partner(task: Task) -> None:
+    if task.payload:
+        with Path(task.payload).open("a") as calls:
+            calls.write(f"{task.id}\n")
+        throttle(task)
+
+
+def test_a_handler_process_starts_nothing_that_it_prefetched_for_a_paused_group(
+    store: Store, tmp_path: Path
+) -> None:
+    worker, calls = Worker(store, processes=True, concurrency=1), tmp_path / "calls"
+    worker.handler("mail")(call_partner)
+    # The quick tasks make the worker prefetch.
+    created = store.create_many(
+        "mail", [NewTask(one, group="acme") for one in [""] * 300 + [str(calls)] * 300]
+    )
+    with running_worker(worker):
+        until(lambda: store.groups("mail", group="acme")[0].paused and not store.stats("mail")["running"])
+    assert calls.read_text().split() == [created[300].id]
+
+
+def test_a_workflow_has_a_status_beside_its_tuple() -> None:
+    store = RecordingStore()
+    workflow = store.workflow(store.create_workflow(step("charges"), step("shipping")))
+    copy = pickle.loads(pickle.dumps(workflow))  # noqa: S301
+    assert (len(copy), copy, copy.status) == (3, workflow, "RUNNING")
+
+
+def test_only_create_workflow_flags_a_first_step(store: Store) -> None:
+    store.create("parts", unique_key="nightly")
+    steps = chain(step("parts", unique_key="nightly"), step("reports", always=True))
+    with pytest.raises(DuplicateError):
+        store.create_workflow(steps)
+    assert store.write(*steps.effects).done
+
+
+def test_always_steps_need_no_feature_level_8(tmp_path: Path) -> None:
+    member = Member(tmp_path / "member", "--feature-level=7")
+    try:
+        with Store(member.endpoint) as store:
+            report = store.create_workflow(step("parts"), step("reports", always=True))
+            assert store.get(report).state == "PENDING"
+    finally:
+        member.kill()
+
+
+def test_a_purge_spares_a_result_that_the_next_step_needs(store: Store) -> None:
+    last = store.create_workflow(step("charges", kind="card", labels=["nightly"]), step("shipping"))
+    store.complete(store.claim("charges")[0], 7)
+    assert store.act("DELETE", "charges", states="COMPLETED", kind="card") == 0
+    assert store.act("DELETE", "charges", states="COMPLETED", labels="nightly") == 0
+    assert (store.get(last).state, store.children(last)[0].result) == ("AVAILABLE", 7)
 
 
 def test_the_helpers_run_transactions_and_keep_schedules() -> None:

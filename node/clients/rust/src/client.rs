@@ -24,6 +24,7 @@ use crate::transport::leader::LeaderConnection;
 use crate::transport::slots::{Lanes, Slot, is_pending};
 use crate::transport::token::TokenFile;
 use crate::v1;
+use crate::workflow::warn_if_workflow_continues;
 
 /// Default deadline of a call, including retries. Its `wait_ms` is added.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(30);
@@ -243,6 +244,7 @@ impl TaskStoreClient {
         loop {
             let (response, is_cut_short) = self.retry(&mut request, &wait).await?;
             if !is_cut_short {
+                warn_if_workflow_continues(&request, &response);
                 return Ok(response);
             }
             if !is_pending(&response) {

@@ -1,5 +1,6 @@
 //! Workflows: chains, fan-out and fan-in, written in the order in which they run.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 
 use tonic::Code;
@@ -120,6 +121,19 @@ impl Steps {
         }
     }
 
+    /// Flags a first step if no step has a flag, or the store would take the steps for plain dependencies.
+    fn marked(&self) -> Option<Steps> {
+        let has_flag = |Step { task, .. }: &Step| {
+            task.needs_success || task.cleanup || !task.waits_with.is_empty()
+        };
+        if self.steps.len() == 1 || self.steps.iter().any(has_flag) {
+            return None;
+        }
+        let mut marked = self.clone();
+        marked.steps.last_mut()?.task.needs_success = true;
+        Some(marked)
+    }
+
     /// Returns the effects that create the steps as part of a transaction.
     pub fn into_effects(self) -> Result<Vec<v1::Effect>, CallError> {
         let effect = |Step { queue, task, .. }| {
@@ -139,6 +153,19 @@ fn invalid(message: &str) -> CallError {
     CallError::local(Code::InvalidArgument, "INVALID_FIELD", message.to_owned())
 }
 
+/// Logs a cancel that left other steps running, because its caller may have meant the whole workflow.
+pub(crate) fn warn_if_workflow_continues(request: &dyn Any, response: &dyn Any) {
+    if let Some(v1::CancelRequest { id, .. }) = request.downcast_ref()
+        && let Some(v1::SettleResponse {
+            workflow_continues: true,
+            ..
+        }) = response.downcast_ref()
+    {
+        tracing::warn!(target: "taskstore_api::workflow", id,
+            "cancelled only one step; its workflow continues. To stop all steps, use cancel_workflow");
+    }
+}
+
 impl TaskStoreClient {
     /// Creates up to 1,000 steps atomically, and returns the id of the last one. The workflow stops at a step that is
     /// dead-lettered or cancelled, until that step is retried.
@@ -148,14 +175,25 @@ impl TaskStoreClient {
         steps: Steps,
     ) -> Result<String, CallError> {
         let id = steps.last()?.task.id.clone();
+        if let Some(marked) = steps.marked() {
+            match self.write_steps(namespace, marked).await {
+                // Stores below feature level 8 reject the flag.
+                Err(error) if matches!(error.reason(), "FEATURE_NOT_ACTIVE" | "INVALID_FIELD") => {}
+                written => return written.map(|()| id),
+            }
+        }
+        self.write_steps(namespace, steps).await.map(|()| id)
+    }
+
+    async fn write_steps(&self, namespace: &str, steps: Steps) -> Result<(), CallError> {
         let effects = steps.into_effects()?;
         self.write(v1::WriteRequest {
             namespace: namespace.into(),
             effects,
             ..Default::default()
         })
-        .await?;
-        Ok(id)
+        .await
+        .map(drop)
     }
 
     /// Like [`create_workflow`](Self::create_workflow), but succeeds without creating anything if the id of a step
@@ -186,6 +224,18 @@ impl TaskStoreClient {
             Err(error) if error.reason() == "DUPLICATE" && error.facts.iter().any(is_own) => Ok(id),
             created => created,
         }
+    }
+
+    /// Cancels all steps of the workflow that a task belongs to, and returns the number of steps changed.
+    /// [`cancel`](Self::cancel) with a workflow's id cancels only its last step.
+    pub async fn cancel_workflow(&self, namespace: &str, id: &str) -> Result<u64, CallError> {
+        let request = v1::ActRequest {
+            namespace: namespace.into(),
+            action: v1::Action::Cancel.into(),
+            workflow: id.into(),
+            ..Default::default()
+        };
+        Ok(self.act(request).await?.tasks)
     }
 
     /// Returns the steps that a task directly waits for, in their order and with their results.

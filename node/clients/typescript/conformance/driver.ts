@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { BatchError, Failure, Release, Store, StoreError, TestStore, Worker } from "../src/index.js";
 import { chain, queue, runAll, step } from "../src/index.js";
-import type { Created, Group, HandlerContext, Steps, Task, TaskState } from "../src/index.js";
+import type { Created, Group, HandlerContext, Steps, Task, TaskState, WorkflowStatus } from "../src/index.js";
 
 type Data = { json: string } | { bytes: string };
 
@@ -45,6 +45,7 @@ type Command = Record<"call" | "queue" | "id" | "name" | "key" | "prefix" | "mes
     tasks: { payload: Data; id?: string }[];
     action: "RUN" | "CANCEL" | "DELETE";
     state?: TaskState;
+    status?: WorkflowStatus;
     scripts: Record<string, Script>;
   };
 
@@ -201,8 +202,14 @@ const calls: Record<string, (command: Command) => unknown> = {
   create_workflow: ({ queue, steps, exist_ok }) =>
     store.createWorkflow(toSteps(queue, { chain: steps }), { existOk: exist_ok }),
   child_results: ({ queue: name, kind, id }) => store.childResults(queue(name, { kind }), id),
-  workflows: ({ state }) =>
-    collect(store.workflows({ states: state && [state] }), (one) => ({ ...one, failed_step: one.failedStep })),
+  workflows: ({ state, status }) =>
+    collect(store.workflows({ states: state && [state], statuses: status && [status] }), (one) => ({
+      ...one,
+      failed_step: one.failedStep,
+      failing_step: one.failingStep,
+    })),
+  workflow_status: ({ id }) => store.workflow(id).then((one) => [one.status, one.failingStep, one.failingError]),
+  cancel_workflow: ({ id }) => store.cancelWorkflow(id),
   children: async ({ id }) => (await store.children(id)).map((task) => [task.id, task.result]),
   workflow: async ({ id }) => {
     const workflow = await store.workflow(id);

@@ -21,6 +21,7 @@ export type {
   QueueRules as QueueSettings,
   QueueStatsResponse as QueueStats,
   TaskState,
+  WorkflowStatus,
 } from "./protocol/v1.js";
 export {
   queue,

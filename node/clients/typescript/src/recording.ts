@@ -22,6 +22,8 @@ export function needsStore(): never {
   throw new Error("a TestStore only records new tasks; this call needs a real store, such as `taskstore dev`");
 }
 
+const FAILING_ERROR_BYTES_MAX = 256;
+
 const isFinished = ({ state }: TaskJson) => state !== "AVAILABLE";
 
 /** The tasks and queue settings that a test has created, in the JSON form of the API. */
@@ -113,6 +115,18 @@ export class Recording {
     for (const one of steps) if (!one.waits_with) steps.push(...this.#children(one));
     const ended = ["DISCARDED", "CANCELLED"].find((state) => steps.some((one) => one.state === state)) ?? "COMPLETED";
     const state = steps.every(isFinished) ? ended : "RUNNING";
-    return { id: last.id, state, steps: children ? this.#children(task) : steps, next_page_token: "" };
+    const dead = this.tasks.find((one) => one.state === "DISCARDED" && steps.includes(one));
+    const isStuck = last.state !== "COMPLETED" || (last.cleanup && this.#failures(last).length > 0);
+    const [unfinished, finished] = [dead ? "FAILING" : "RUNNING", isStuck ? "STUCK" : "COMPLETED"];
+    const error = dead?.error ?? "";
+    return {
+      id: last.id,
+      state,
+      status: state === "RUNNING" ? unfinished : finished,
+      failing_step: dead?.id,
+      failing_error: error.slice(0, new TextEncoder().encodeInto(error, new Uint8Array(FAILING_ERROR_BYTES_MAX)).read),
+      steps: children ? this.#children(task) : steps,
+      next_page_token: "",
+    };
   }
 }

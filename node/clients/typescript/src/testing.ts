@@ -88,7 +88,7 @@ export class TestStore extends Store {
   protected override writeStepsOnce(effects: Steps["effects"], call: CallOptions): Promise<void> {
     const write = async () => {
       const ids = new Set(this.recording.tasks.map(({ id }) => id));
-      if (!effects.some(({ id }) => ids.has(id))) await this.write(effects, call);
+      if (!effects.some(({ id }) => ids.has(id))) await this.writeSteps(effects, call);
     };
     // One at a time, or concurrent calls would all find nothing.
     return (this.#lastWorkflow = this.#lastWorkflow.then(write, write));

@@ -36,6 +36,7 @@ pub struct Command {
     pub message: String,
     pub action: String,
     pub state: String,
+    pub status: String,
     pub running_max: u32,
     pub starts_max: u32,
     pub group: String,

@@ -49,6 +49,10 @@ fn chain(nodes: &[Node], queue: &TypedQueue<String>) -> Result<Steps> {
     })
 }
 
+fn status_name(status: v1::WorkflowStatus) -> &'static str {
+    status.as_str_name().trim_start_matches("WORKFLOW_STATUS_")
+}
+
 impl Driver {
     pub async fn workflow_call(&self, command: Command) -> Result<Value> {
         let (client, id) = (&self.client, command.id);
@@ -69,14 +73,23 @@ impl Driver {
             "workflows" => {
                 let state = v1::TaskState::from_str_name(&format!("TASK_STATE_{}", command.state));
                 let (states, mut listed) = (Vec::from_iter(state.map(i32::from)), Vec::new());
+                let status = v1::WorkflowStatus::from_str_name(&format!(
+                    "WORKFLOW_STATUS_{}",
+                    command.status
+                ));
+                let statuses = Vec::from_iter(status.map(i32::from));
                 let read = |page: v1::ListWorkflowsResponse| {
                     listed.extend(page.workflows.iter().map(|it| {
                         let state = it.state().as_str_name().trim_start_matches("TASK_STATE_");
-                        json!({"id": it.id, "state": state, "failed_step": it.failed_step})
+                        json!({"id": it.id, "state": state, "failed_step": it.failed_step,
+                            "status": status_name(it.status()), "failing_step": it.failing_step})
                     }))
                 };
                 client
-                    .pages(request!(self, ListWorkflowsRequest { states }), read)
+                    .pages(
+                        request!(self, ListWorkflowsRequest { states, statuses }),
+                        read,
+                    )
                     .await?;
                 Ok(listed.into())
             }
@@ -104,6 +117,17 @@ impl Driver {
                     .trim_start_matches("TASK_STATE_");
                 Ok(json!([workflow.id, state, workflow.steps.len()]))
             }
+            "workflow_status" => {
+                let it = client
+                    .get_workflow(request!(self, GetWorkflowRequest { id }))
+                    .await?;
+                Ok(json!([
+                    status_name(it.status()),
+                    it.failing_step,
+                    it.failing_error
+                ]))
+            }
+            "cancel_workflow" => Ok(json!(client.cancel_workflow(&self.namespace, &id).await?)),
             "act_on_workflow" => {
                 let action = v1::Action::from_str_name(&format!("ACTION_{}", command.action));
                 let action = action.ok_or("unknown action")?.into();

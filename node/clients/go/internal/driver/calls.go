@@ -72,8 +72,12 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 		if c.State != "" {
 			states = append(states, taskstore.State(c.State))
 		}
-		return collect(s.Workflows(ctx, states...), func(w taskstore.ListedWorkflow) object {
-			return object{"id": w.ID, "state": w.State, "failed_step": w.FailedStep}
+		listed := s.Workflows(ctx, states...)
+		if c.Status != "" {
+			listed = s.WorkflowsByStatus(ctx, c.Status)
+		}
+		return collect(listed, func(w taskstore.ListedWorkflow) object {
+			return object{"id": w.ID, "state": w.State, "failed_step": w.FailedStep, "status": w.Status, "failing_step": w.FailingStep}
 		})
 	case "children":
 		children, err := s.Children(ctx, c.ID)
@@ -86,6 +90,11 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "workflow":
 		workflow, err := s.Workflow(ctx, c.ID)
 		return []any{workflow.ID, workflow.State, len(workflow.Steps)}, err
+	case "workflow_status":
+		workflow, err := s.Workflow(ctx, c.ID)
+		return []any{workflow.Status, workflow.FailingStep, workflow.FailingError}, err
+	case "cancel_workflow":
+		return s.CancelWorkflow(ctx, c.ID)
 	case "act_on_workflow":
 		return s.ActOnWorkflow(ctx, taskstore.Action(c.Action), c.ID)
 	case "set_group_rate":

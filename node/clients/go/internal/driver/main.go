@@ -21,6 +21,7 @@ type object = map[string]any
 type command struct {
 	N, Target                                 int
 	Call, Queue, ID, Kind, As, Message, State string
+	Status                                    taskstore.WorkflowStatus
 	Action, Name, Key, Prefix, Value, Group   string
 	Payload, Result                           data
 	Tasks                                     []command

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 Body = dict[str, Any]
 STOPPED = "the workflow stopped: step {} did not complete"
+FAILING_ERROR_BYTES_MAX = 256
 
 
 class Recording:
@@ -154,8 +155,19 @@ class Recording:
                 steps += self._children(one)
         states = {one["state"] for one in steps}
         ended = next((state for state in ("DISCARDED", "CANCELLED") if state in states), "COMPLETED")
+        ids = {one["id"] for one in steps}
+        dead = next((one for one in self._tasks if one["id"] in ids and one["state"] == "DISCARDED"), {})
+        if not states <= FINISHED:
+            status = "FAILING" if dead else "RUNNING"
+        elif last["state"] != "COMPLETED" or (last.get("cleanup") and self._failures(last)):
+            status = "STUCK"
+        else:
+            status = "COMPLETED"
         return {
             "id": last["id"],
+            "status": status,
+            "failing_step": dead.get("id", ""),
+            "failing_error": dead.get("error", "").encode()[:FAILING_ERROR_BYTES_MAX].decode(errors="ignore"),
             "state": ended if states <= FINISHED else "RUNNING",
             "steps": self._children(task) if only_children else steps,
             "next_page_token": "",

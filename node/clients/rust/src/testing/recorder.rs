@@ -12,6 +12,8 @@ use crate::v1::TaskState::{Available, Cancelled, Completed, Discarded, Running};
 use crate::v1::effect::Effect;
 use crate::{CallError, Failure, Method, Outcome, TaskStoreClient, TypedQueue, locked, v1};
 
+const FAILING_ERROR_BYTES_MAX: usize = 256;
+
 /// Records the tasks that a producer creates. It neither checks the store's limits nor deduplicates.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder(Arc<Mutex<Recording>>);
@@ -246,8 +248,20 @@ impl Recording {
         } else {
             Running
         };
+        let is_dead_step = |task: &&v1::Task| task.state() == Discarded && steps.contains(task);
+        let dead = self.tasks.iter().find(is_dead_step);
+        let status = match state {
+            Running if dead.is_some() => v1::WorkflowStatus::Failing,
+            Running => v1::WorkflowStatus::Running,
+            _ if self.failure_of(steps[0]).is_some() => v1::WorkflowStatus::Stuck,
+            _ => v1::WorkflowStatus::Completed,
+        };
+        let (failing_step, error) = dead.map_or(("", ""), |task| (&task.id, &task.error));
         Ok(v1::Workflow {
             id: steps[0].id.clone(),
+            status: status.into(),
+            failing_step: failing_step.into(),
+            failing_error: error[..error.floor_char_boundary(FAILING_ERROR_BYTES_MAX)].into(),
             state: state.into(),
             steps: steps.into_iter().cloned().collect(),
             ..Default::default()

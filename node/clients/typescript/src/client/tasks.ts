@@ -134,9 +134,17 @@ export class TaskCalls extends ProducerCalls {
     allSucceeded(errors);
   }
 
-  /** Cancels a task. A running handler's signal is aborted in about a second. */
+  /**
+   * Cancels a task. A running handler's signal is aborted in about a second. Given a workflow's id, this cancels only
+   * its last step: see `cancelWorkflow`.
+   */
   async cancel(id: string, call: CallOptions = {}): Promise<void> {
-    await this.post(path`/tasks/${id}:cancel`, {}, call);
+    const response = await this.post<{ workflow_continues?: boolean }>(path`/tasks/${id}:cancel`, {}, call);
+    if (response.workflow_continues) {
+      this.transport.logger.warn(
+        `cancelled only step ${id}; its workflow continues. To stop all steps, use cancelWorkflow`,
+      );
+    }
   }
 
   /** Runs a waiting task now, or retries (redrives) a discarded or cancelled one. */

@@ -1,6 +1,6 @@
-import { StoreError, TaskFailedError } from "../errors.js";
+import { StoreError, TaskFailedError, hasReason } from "../errors.js";
 import { decodeListedWorkflow } from "../protocol/v1.js";
-import type { ListedWorkflow, ListedWorkflowJson, TaskJson, TaskState } from "../protocol/v1.js";
+import type { ListedWorkflow, ListedWorkflowJson, TaskJson, TaskState, WorkflowStatus } from "../protocol/v1.js";
 import { isIn, nameOf, type QueueRef } from "../queue.js";
 import { decodeTask, type Task } from "../task.js";
 import { path } from "../transport/transport.js";
@@ -19,6 +19,19 @@ export interface Workflow {
   state: TaskState;
   /** With their payloads and results. A step comes before those that it waits for. */
   steps: Task[];
+  /** What the workflow is doing, such as `STUCK`. Like the next two, it requires feature level 10. */
+  status?: WorkflowStatus;
+  /** Id of a dead-lettered step, or else of a retrying one, or empty. */
+  failingStep?: string;
+  /** The first 256 bytes of that step's error. */
+  failingError?: string;
+}
+
+/** Flags a first step if no step has a flag, or the store would take the steps for plain dependencies. */
+function marked(effects: Steps["effects"]): Steps["effects"] {
+  const flags = effects.flatMap((one) => [one.needsSuccess, one.cleanup, one.waitsWith]);
+  if (effects.length === 1 || flags.some(Boolean)) return effects;
+  return effects.map((one, index) => (index === effects.length - 1 ? { ...one, needsSuccess: true } : one));
 }
 
 /** The calls that create, read and manage workflows. */
@@ -41,14 +54,27 @@ export class WorkflowCalls extends RecordCalls {
     }
     if (existOk && generatedIds?.includes(last.id))
       throw new TypeError("existOk needs an explicit id on the last step");
-    await (existOk ? this.writeStepsOnce(effects, call) : this.write(effects, call));
+    await (existOk ? this.writeStepsOnce(effects, call) : this.writeSteps(effects, call));
     return last.id;
+  }
+
+  /** @internal */
+  protected async writeSteps(effects: Steps["effects"], call: CallOptions): Promise<void> {
+    const flagged = marked(effects);
+    try {
+      await this.write(flagged, call);
+    } catch (error) {
+      // Stores below feature level 8 reject the flag.
+      const mayBeFlag = hasReason(error, "FEATURE_NOT_ACTIVE") || hasReason(error, "INVALID_FIELD");
+      if (flagged === effects || !mayBeFlag) throw error;
+      await this.write(effects, call);
+    }
   }
 
   /** @internal */
   protected async writeStepsOnce(effects: Steps["effects"], call: CallOptions): Promise<void> {
     try {
-      await this.write(effects, call);
+      await this.writeSteps(effects, call);
     } catch (error) {
       const isDuplicate = error instanceof StoreError && error.reason === "DUPLICATE";
       // Any other id is that of a task which holds a step's unique key.
@@ -56,11 +82,11 @@ export class WorkflowCalls extends RecordCalls {
     }
   }
 
-  /** Lists the workflows, newest first. Those that a dead letter has stopped are `DISCARDED`. */
+  /** Lists the workflows, newest first. `statuses`, such as `STUCK`, requires feature level 10. */
   async *workflows(
-    options: { states?: readonly TaskState[] } & CallOptions = {},
+    options: { states?: readonly TaskState[]; statuses?: readonly WorkflowStatus[] } & CallOptions = {},
   ): AsyncGenerator<ListedWorkflow, void> {
-    const query = { states: options.states?.join() };
+    const query = { states: options.states?.join(), statuses: options.statuses?.join() || undefined };
     for await (const page of this.pages<{ workflows: ListedWorkflowJson[] }>("/workflows", query, options)) {
       yield* page.workflows.map(decodeListedWorkflow);
     }
@@ -94,16 +120,23 @@ export class WorkflowCalls extends RecordCalls {
     return this.#read(id, false, call);
   }
 
+  /** Cancels all steps of the workflow that a task belongs to, and returns the number of steps changed. */
+  cancelWorkflow(id: string, call: CallOptions = {}): Promise<number> {
+    return this.actOnWorkflow("CANCEL", id, call);
+  }
+
   /** Retries, cancels or deletes the workflow that a task belongs to, and returns the number of steps changed. */
   async actOnWorkflow(action: "RUN" | "CANCEL" | "DELETE", id: string, call: CallOptions = {}): Promise<number> {
     return (await this.post<{ tasks: number }>("/tasks:act", { action, workflow: id }, call)).tasks;
   }
 
   async #read(id: string, children: boolean, call: CallOptions): Promise<Workflow> {
-    type Page = Omit<Workflow, "steps"> & { steps: TaskJson[] };
+    type Page = Pick<Workflow, "id" | "state"> & ListedWorkflowJson & { steps: TaskJson[] };
     const workflow: Workflow = { id, state: "RUNNING", steps: [] };
     for await (const page of this.pages<Page>(path`/workflows/${id}`, { children, view: "FULL" }, call)) {
       [workflow.id, workflow.state] = [page.id, page.state];
+      const { status, failingStep, failingError } = decodeListedWorkflow(page);
+      Object.assign(workflow, { status, failingStep, failingError });
       workflow.steps.push(...page.steps.map(decodeTask));
     }
     return workflow;

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
     from taskstore.transport.retry import Flow
 
 T = TypeVar("T")
+
+log = logging.getLogger("taskstore")
 
 HOLD_SECONDS = 86_400
 """How long a producer has to create all children of a task, across restarts."""
@@ -237,8 +240,14 @@ class TaskOperations(BaseClient):
 
     @Operation
     def cancel(self, task_id: str) -> Flow[None]:
-        """Cancel a task. A running handler is cancelled in about a second."""
-        yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
+        """Cancel a task. A running handler is cancelled in about a second.
+
+        Given a workflow's id, this cancels only its last step. See `cancel_workflow`.
+        """
+        response = yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
+        if response.get("workflow_continues"):
+            message = "cancelled only step %s; its workflow continues. To stop all steps, use cancel_workflow"
+            log.warning(message, task_id)
 
     @Operation
     def run_now(self, task_id: str) -> Flow[None]:

@@ -95,15 +95,38 @@ def _with(effect: Create, **fields: Any) -> Create:
     return Create(effect.queue, task)
 
 
-class Workflow(NamedTuple):
-    """A workflow and its retained steps."""
+def _marked(effects: tuple[Create, ...]) -> tuple[Create, ...]:
+    """Flag a first step if no step has a flag, or the store would take the steps for plain dependencies."""
+    flags = "needs_success", "cleanup", "waits_with"
+    if len(effects) == 1 or any(task.body.get(flag) for _, task in effects for flag in flags):
+        return effects
+    return (*effects[:-1], _with(effects[-1], needs_success=True))
 
+
+class _WorkflowTuple(NamedTuple):
     id: str
     """Id of the last step."""
     state: str
     """RUNNING while any step is unfinished. Then DISCARDED or CANCELLED if any step is, or else COMPLETED."""
     steps: list[Task]
     """With their payloads and results. A step comes before those that it waits for."""
+
+
+class Workflow(_WorkflowTuple):
+    """A workflow and its retained steps. As a tuple, it has only `id`, `state` and `steps`."""
+
+    # Tools such as pydantic would take annotated attributes for items of the tuple.
+    status = "UNSPECIFIED"
+    """FAILING, RUNNING, COMPLETED, STUCK, CANCELLED or FAILED. Requires feature level 10."""
+    failing_step = ""
+    """Id of a dead-lettered step, or else of a retrying one, if there is one."""
+    failing_error = ""
+    """The start of that step's error."""
+
+
+def _summary(body: Mapping[str, Any]) -> dict[str, str]:
+    """Return the fields that older stores omit."""
+    return {name: body[name] for name in ("status", "failing_step", "failing_error") if name in body}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,6 +143,10 @@ class ListedWorkflow:
     """Id of a dead-lettered step, if there is one."""
     error: str
     """The start of that step's error."""
+    status: str = "UNSPECIFIED"
+    """As in `Workflow`, like the next two."""
+    failing_step: str = ""
+    failing_error: str = ""
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> ListedWorkflow:
@@ -128,6 +155,7 @@ class ListedWorkflow:
             **{name: body[name] for name in ("id", "queue", "state", "failed_step", "error")},
             counts={count["state"]: count["steps"] for count in body["counts"]},
             created=moment(body["created_ms"]),
+            **_summary(body),
         )
 
 
@@ -153,12 +181,22 @@ class WorkflowOperations(BaseClient):
         last = effects[0].task
         if exist_ok and not last.has_id:
             raise ValueError("exist_ok needs an explicit id on the last step")
-        yield from self._create_once(effects) if exist_ok else RecordOperations.write(self, *effects)
+        yield from self._create_once(effects) if exist_ok else self._write_steps(effects)
         return last.id
+
+    def _write_steps(self, effects: tuple[Create, ...]) -> Flow[object]:
+        marked = _marked(effects)
+        try:
+            return (yield from RecordOperations.write(self, *marked))
+        except StoreError as error:
+            # Stores below feature level 8 reject the flag.
+            if marked is effects or error.reason not in {"FEATURE_NOT_ACTIVE", "INVALID_FIELD"}:
+                raise
+        return (yield from RecordOperations.write(self, *effects))
 
     def _create_once(self, effects: tuple[Create, ...]) -> Flow[None]:
         try:
-            yield from RecordOperations.write(self, *effects)
+            yield from self._write_steps(effects)
         except DuplicateError as error:
             # Any other id is that of a task which holds a step's unique key.
             if error.facts.get("id") not in {task.id for _, task in effects}:
@@ -166,13 +204,14 @@ class WorkflowOperations(BaseClient):
 
     @Operation
     def workflows(
-        self, *, states: str | Iterable[str] = (), limit: int | None = 100
+        self, *, states: str | Iterable[str] = (), statuses: str | Iterable[str] = (), limit: int | None = 100
     ) -> Flow[list[ListedWorkflow]]:
-        """List up to `limit` workflows, newest first. Those that a dead letter has stopped are DISCARDED."""
-        names = states if isinstance(states, str) else ",".join(states)
-        found = yield from self._paginate(
-            "/workflows", {"states": names} if names else {}, "workflows", limit
-        )
+        """List up to `limit` workflows, newest first. `statuses`, such as STUCK, needs feature level 10."""
+        query: dict[str, object] = {}
+        for field, given in ("states", states), ("statuses", statuses):
+            if names := given if isinstance(given, str) else ",".join(given):
+                query[field] = names
+        found = yield from self._paginate("/workflows", query, "workflows", limit)
         return [ListedWorkflow.read(one) for one in found]
 
     @Operation
@@ -192,8 +231,15 @@ class WorkflowOperations(BaseClient):
             page = yield from self._get(f"/workflows/{quote(task_id, safe='')}", query)
             steps += map(Task.read, page["steps"])
             if not page["next_page_token"]:
-                return Workflow(page["id"], page["state"], steps)
+                workflow = Workflow(page["id"], page["state"], steps)
+                vars(workflow).update(_summary(page))
+                return workflow
             query["page_token"] = page["next_page_token"]
+
+    @Operation
+    def cancel_workflow(self, task_id: str) -> Flow[int]:
+        """Cancel all steps of the workflow that a task belongs to. Return the number of steps changed."""
+        return (yield from WorkflowOperations.act_on_workflow(self, "CANCEL", task_id))
 
     @Operation
     def act_on_workflow(self, action: Literal["RUN", "CANCEL", "DELETE"], task_id: str) -> Flow[int]:
