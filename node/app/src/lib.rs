@@ -339,7 +339,10 @@ async fn catch_up(
         apply_monitor.end_replay();
         if is_new_store {
             running.wait_for_initial_level(&member.config).await;
-            running.wait_for_initial_access(&member).await;
+            if let Err(error) = running.wait_for_initial_access(&member).await {
+                tracing::error!(%error, "cannot set the access rules; exiting");
+                host::exit(1);
+            }
             if let Some(quotas) = &member.config.standalone_quotas
                 && running
                     .state

@@ -114,8 +114,8 @@ impl Running {
     }
 
     /// Waits until a new store has the initial access rules that this member was given. No client is served before
-    /// then.
-    pub async fn wait_for_initial_access(&self, member: &Member) {
+    /// then. Fails if a standalone store's level is too low for them, because nobody would raise it.
+    pub async fn wait_for_initial_access(&self, member: &Member) -> Result<(), AdminError> {
         while let Some(wanted) = member.bootstrap.initial_access() {
             let found = self.state.read(|state| state.access().cloned());
             let is_there = match (&found, &wanted) {
@@ -125,13 +125,23 @@ impl Running {
                 (found, wanted) => found.is_none() && wanted.is_none(),
             };
             if is_there {
-                return;
+                break;
+            }
+            let level = self.state.read(|state| state.feature_level());
+            if let Some(needed) = wanted.as_ref().map(AccessRow::level)
+                && needed > level
+                && member.config.standalone
+            {
+                return Err(AdminError::Rejected(format!(
+                    "they require feature level {needed}, but the store is at level {level}"
+                )));
             }
             if let Err(reason) = self.set_access(wanted).await {
                 tracing::debug!(%reason, "the initial access rules are not applied yet");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        Ok(())
     }
 
     pub(super) fn require_leader(&self) -> Result<(), AdminError> {
