@@ -1,6 +1,5 @@
 //! `taskstore apply`: applies queue settings and schedules from YAML files.
 
-mod encoding;
 mod prune;
 
 use std::collections::BTreeMap;
@@ -146,7 +145,7 @@ fn read(file: &Path) -> anyhow::Result<Vec<Document>> {
         true => std::io::stdin().lock().bytes().collect(),
         false => std::fs::read(file),
     };
-    let text = bytes.and_then(encoding::decode);
+    let text = bytes.and_then(super::encoding::decode);
     let text = text.with_context(|| format!("cannot read {name}"))?;
     file::read(&text).with_context(|| name.to_string())
 }

@@ -18,6 +18,7 @@ mod completions;
 pub mod connection;
 mod declared;
 pub mod dev;
+mod encoding;
 mod fields;
 pub mod lock;
 pub mod member;

@@ -7,6 +7,7 @@ use anyhow::{Context, anyhow, ensure};
 use serde::Deserialize;
 use taskstore_api::v1;
 
+use crate::cli::encoding;
 use limits::TOKEN_CHARS_MIN;
 use state::model::{AccessRow, parse_access};
 
@@ -26,7 +27,7 @@ struct File {
 /// Returns the access rules and the token directory.
 pub fn read(path: &Path) -> anyhow::Result<(Option<AccessRow>, Option<PathBuf>)> {
     let read = || {
-        let file: File = serde_norway::from_str(&fs::read_to_string(path)?)?;
+        let file: File = serde_norway::from_str(&encoding::decode(fs::read(path)?)?)?;
         let mut rules = file.rules;
         // On Kubernetes, a ServiceAccount's namespace defaults to that of the store.
         for caller in rules.iter_mut().flat_map(|rule| &mut rule.to) {
@@ -118,6 +119,17 @@ mod tests {
         ] {
             let error = read(secret, token).unwrap_err();
             assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_file_may_have_a_byte_order_mark_or_be_in_utf16() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "\u{feff}audiences: [a]\r\nrules: [{to: [{certificate: a}], may: [Read]}]\r\n";
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes);
+        for bytes in [Vec::from(text), utf16.collect()] {
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read(file.path()).unwrap().0.unwrap().access.rules.len(), 1);
         }
     }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Deserializer};
 use taskstore_api::v1;
 
+use crate::cli::encoding;
 use settings::size;
 use state::model::Quotas;
 
@@ -26,12 +27,12 @@ fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>
 }
 
 pub fn read(path: &Path) -> anyhow::Result<Quotas> {
-    let read = || parse(&fs::read_to_string(path)?);
+    let read = || parse(&encoding::decode(fs::read(path)?)?);
     read().with_context(|| path.display().to_string())
 }
 
 fn parse(text: &str) -> anyhow::Result<Quotas> {
-    let quotas: Option<Vec<Quota>> = serde_norway::from_str(text.trim_start_matches('\u{feff}'))?;
+    let quotas: Option<Vec<Quota>> = serde_norway::from_str(text)?;
     let quotas = quotas
         .into_iter()
         .flatten()
@@ -68,7 +69,13 @@ mod tests {
         let text = "\u{feff}- {namespaces: ['*'], memory: 32Mi, storage: 1000}\r\n\
                     - {namespaces: [billing, 'b*'], memory: 1Ki, storage: null}\r\n\
                     - {namespaces: ['bill*']}\r\n";
-        let quotas = parse(text).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes);
+        let [quotas, from_utf16] = [Vec::from(text), utf16.collect()].map(|bytes| {
+            fs::write(&file, bytes).unwrap();
+            read(file.path()).unwrap()
+        });
+        assert_eq!(quotas, from_utf16);
         let of = |name| {
             let limits = quotas.of(&Name::parse(name).unwrap());
             (limits.memory, limits.storage)
