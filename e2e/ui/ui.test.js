@@ -1120,10 +1120,11 @@ test("a bulk delete says how many needed results it spared", async () => {
 
 test("a delete by filter warns of the steps that a workflow still needs", async () => {
   await createWorkflow("steps", "erased", ORDER);
-  await createTasks("steps/queues/erased-charge", 2);
+  await createTasks("steps/queues/erased-charge", 2, () => ({ kind: "charge" }));
   await work("steps", "erased-charge", 3, () => ["complete"]);
-  await open("#/queues/steps/erased-charge");
-  await button("Delete all").click();
+  // A filter by kind without a state is an erasure, which spares nothing.
+  await open("#/queues/steps/erased-charge?kind=charge");
+  await button("Delete matching").click();
   await visible(page.getByRole("dialog").getByText("Workflows still need 1 of these tasks"));
   await screenshot("delete-needed");
   await button("Delete 3 tasks").click();

@@ -25,8 +25,8 @@ let lastNamespace;
  * @param {K} options.kind
  * @param {boolean} options.isLive
  * @param {Query} [options.query]
- * @param {(read: (query?: Query) => Promise<Page<Listed[K]>>) => Promise<Page<Listed[K]>>} [options.readPage] Reads a page
- *   if one fixed query is not enough.
+ * @param {(read: (query?: Query) => Promise<Page<Listed[K]>>) => Promise<Page<Listed[K]>>} [options.readPage]
+ *   Reads a page, if one fixed query is not enough.
  * @param {() => Content} [options.fields] Further inputs, whose values follow the namespace in the URL.
  * @param {(list: PagedList<Listed[K]>, namespace: string) => Content} options.renderList
  * @returns {View}

@@ -53,6 +53,12 @@ export function statusBadge(workflow) {
   return badge(label, tone);
 }
 
+/**
+ * The store counts stopped steps as cancelled.
+ * @type {(state: State) => string}
+ */
+const countLabel = (state) => (state === "CANCELLED" ? "cancelled or stopped" : STATES[state][0].toLowerCase());
+
 /** @type {(counts: StepCount[]) => string} */
 export const stepsByState = (counts) =>
-  counts.map(({ state, steps }) => `${number(steps)} ${STATES[state][0].toLowerCase()}`).join(", ");
+  counts.map(({ state, steps }) => `${number(steps)} ${countLabel(state)}`).join(", ");
