@@ -162,6 +162,20 @@ fn each_cause_is_one_group_however_many_causes_there_are() {
 }
 
 #[test]
+fn random_ids_without_a_digit_join_the_others() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut id = || String::from_iter((0..8).map(|_| rng.alphanumeric()));
+    let mut errors = Vec::from_iter((0..500).map(|_| format!("upload {} has expired", id())));
+    let names = "NoSuchKey SlowDown DataLoss ECONNRESET XMLHttpError";
+    for _ in 0..20 {
+        errors.extend(variants("upload $V has expired", names));
+    }
+    let sizes = group_sizes(&Store::start(), &errors);
+    // About one id in a hundred looks like a name.
+    assert!(sizes[0] >= 490 && sizes[1..6] == [20; 5], "{sizes:?}");
+}
+
+#[test]
 fn a_code_joins_no_group_of_ordinary_words() {
     let store = Store::start();
     let mut errors = variants(

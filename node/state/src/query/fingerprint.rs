@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::causes::Part;
 use super::error_text;
-use super::mask::{Masked, NAME_MARK};
+use super::mask::{Masked, NAME_MARK, is_random_id};
 
 /// A longer pattern loses its middle, because Go puts the cause last.
 const PATTERN_BYTES_MAX: usize = 256;
@@ -144,7 +144,7 @@ impl Template {
             let part = Part {
                 label,
                 before,
-                text,
+                text: if is_random_id(text) { b"*" } else { text },
                 after,
             };
             let is_cause = at == WORDS_MAX - 1 || text.contains(&NAME_MARK) || part.is_cause();

@@ -285,6 +285,35 @@ fn is_prefixed_id(word: &[u8]) -> bool {
         && id.iter().any(u8::is_ascii_uppercase)
 }
 
+/// Whether a word is a random id that happens to have no digit, such as `kQzTbWxa`. Unlike a name such as `NoSuchKey`,
+/// it does not consist mostly of syllables.
+pub(super) fn is_random_id(word: &[u8]) -> bool {
+    let mut parts = word
+        .split(|it| CLASSES[usize::from(*it)] == 0)
+        .filter(|it| !it.is_empty());
+    let (Some(id), None) = (parts.next(), parts.next()) else {
+        return false;
+    };
+    let is_pronounceable = |part: &&[u8]| {
+        let letter = |at: usize| part.get(at).map_or(b' ', u8::to_ascii_lowercase);
+        let is_vowel = |at: usize| b"aeiouy".contains(&letter(at));
+        part.len() >= 3
+            && (0..part.len()).any(is_vowel)
+            && (is_vowel(0) || is_vowel(1) || letter(0) == b's' || b"hlrw".contains(&letter(1)))
+            && (0..part.len()).all(|at| !b"jqv".contains(&letter(at)) || is_vowel(at + 1))
+    };
+    let parts = id.chunk_by(|_, next| next.is_ascii_lowercase());
+    id.len() >= 8
+        && id.iter().all(u8::is_ascii_alphabetic)
+        && id.iter().any(u8::is_ascii_lowercase)
+        && !is_type(id)
+        && 3 * parts
+            .filter(is_pronounceable)
+            .map(<[u8]>::len)
+            .sum::<usize>()
+            <= 2 * id.len()
+}
+
 fn is_one_of(word: &[u8], words: &[&str]) -> bool {
     words
         .iter()
