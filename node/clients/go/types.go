@@ -720,7 +720,8 @@ type GroupLimits struct {
 	// 1,000,000. The API calls it starts_max.
 	RateLimit int
 
-	// Rate limit period. Requires starts_max. At most 1 day. The API calls it starts_per_ms.
+	// Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1
+	// second. At most 1 day. The API calls it starts_per_ms.
 	RatePeriod time.Duration
 }
 

@@ -3369,7 +3369,7 @@ pub struct ListWorkflowsRequest {
     /// The next_page_token of the previous page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Only workflows with these statuses. Requires feature level 10.
+    /// Only workflows with these statuses. An older store, which reports no status, may ignore this.
     #[prost(enumeration = "WorkflowStatus", repeated, tag = "5")]
     pub statuses: ::prost::alloc::vec::Vec<i32>,
 }
@@ -3995,7 +3995,7 @@ impl Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum WorkflowStatus {
-    /// The store does not report a status, as below feature level 10.
+    /// An older store reports no status. Nor does a list of children.
     Unspecified = 0,
     /// Unfinished, with a step that is retrying or dead-lettered.
     Failing = 1,
@@ -4972,7 +4972,7 @@ pub struct GroupLimits {
     /// At most 1,000,000.
     #[prost(uint32, tag = "2")]
     pub starts_max: u32,
-    /// Rate limit period. Requires starts_max.
+    /// Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "3")]

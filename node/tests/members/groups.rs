@@ -60,6 +60,27 @@ fn one_group_is_paused_and_another_gets_a_higher_limit() {
 }
 
 #[test]
+fn a_group_keeps_and_shows_the_period_that_it_inherited() {
+    let store = Store::start();
+    let shown = |line| store.line(line).rows().pop().unwrap();
+    assert_eq!(
+        shown("queue set q --group acme --rate-limit 5"),
+        "acme 0 0 0 5 1s"
+    );
+    store
+        .line("queue set r --group-rate-limit 100 --group-rate-period 1m")
+        .ok();
+    assert_eq!(
+        shown("queue set r --group acme --rate-limit 500"),
+        "acme 0 0 0 500 1m"
+    );
+    for change in ["--group-rate-period 1h", "--group-rate-limit default"] {
+        store.line(&format!("queue set r {change}")).ok();
+        assert_eq!(shown("queue groups r --overridden"), "acme 0 0 0 500 1m");
+    }
+}
+
+#[test]
 fn a_throttled_group_does_not_look_like_a_missing_worker() {
     let store = Store::start();
     store

@@ -71,6 +71,7 @@ pub struct Set {
     /// Queue name. The queue does not have to exist.
     pub queue: String,
     /// Change only this group's --max-concurrency, --rate-limit and --rate-period, which override the limits per group.
+    /// The group's period defaults to the queue's --group-rate-period.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub group: Option<String>,
     #[command(flatten)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use taskstore_api::v1::{self, Wait};
 
+use super::defaults;
 use crate::cli::connection::Session;
 use crate::cli::declared::in_file_terms;
 use crate::cli::output::table::{Line, fields, is_set, print_table};
@@ -33,7 +34,22 @@ fn request(store: &Session, queue: String) -> v1::ListGroupsRequest {
     }
 }
 
+/// The period of a group that has a rate limit of its own, but no period.
+async fn default_period_ms(store: &Session, queue: &str) -> anyhow::Result<u64> {
+    let get = v1::GetQueueRequest {
+        namespace: store.namespace.clone(),
+        queue: queue.into(),
+    };
+    let rules = store.client.call(get).await?.rules.unwrap_or_default();
+    Ok(match rules.group_starts_per_ms {
+        ms @ 1.. if rules.group_starts_max > 0 => ms,
+        _ => defaults::of(&rules).group_starts_per_ms,
+    })
+}
+
 pub async fn list(store: &Session, queue: String, overridden: bool) -> anyhow::Result<()> {
+    let period_ms = default_period_ms(store, &queue).await?;
+    let print = |groups: &[v1::Group]| print(groups, period_ms);
     let request = v1::ListGroupsRequest {
         overridden,
         ..request(store, queue)
@@ -47,14 +63,15 @@ pub async fn list(store: &Session, queue: String, overridden: bool) -> anyhow::R
 pub async fn print_largest(store: &Session, queue: String) {
     let request = v1::ListGroupsRequest {
         page_size: LARGEST_SHOWN,
-        ..request(store, queue)
+        ..request(store, queue.clone())
     };
     if !store.is_json
         && let Ok(listed) = store.client.call(request).await
         && !listed.groups.is_empty()
+        && let Ok(period_ms) = default_period_ms(store, &queue).await
     {
         println!("\nLargest groups, of {}:", listed.active_groups);
-        print(&listed.groups);
+        print(&listed.groups, period_ms);
     }
 }
 
@@ -79,13 +96,16 @@ pub async fn set(
     }
     settings::update(&mut limits, given);
     let limits = Some(message(&limits).map_err(|problem| anyhow!(problem.detail))?);
+    let period_ms = default_period_ms(store, &queue).await?;
     let set = v1::SetGroupRequest {
         namespace: store.namespace.clone(),
         queue,
         group,
         limits,
     };
-    let changed = store.call(set, |it| print(std::slice::from_ref(it))).await;
+    let changed = store
+        .call(set, |it| print(std::slice::from_ref(it), period_ms))
+        .await;
     Ok(changed.map_err(in_file_terms)?)
 }
 
@@ -130,14 +150,20 @@ fn print_pause(queue: &str, group: &v1::Group) {
     println!("group {name} of {queue} is {state}; unfinished tasks: {tasks}");
 }
 
-fn print(groups: &[v1::Group]) {
-    let row = |group: &v1::Group| {
+fn print(groups: &[v1::Group], default_period_ms: u64) {
+    let row = |mut group: v1::Group| {
+        if let Some(limits) = &mut group.limits
+            && limits.starts_max > 0
+            && limits.starts_per_ms == 0
+        {
+            limits.starts_per_ms = default_period_ms;
+        }
         let is_shown = |line: &Line| match &*line.0 {
             "group" | "unfinished" | "available" | "running" => true,
             "waits_for" => group.waits_for() != Wait::Unspecified,
             _ => is_set(line),
         };
-        fields(group).into_iter().filter(is_shown).collect()
+        fields(&group).into_iter().filter(is_shown).collect()
     };
-    print_table(groups.iter().map(row), &COLUMNS);
+    print_table(groups.iter().cloned().map(row), &COLUMNS);
 }

@@ -246,7 +246,10 @@ export interface GroupLimits {
   runningMax: number;
   /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
   startsMax: number;
-  /** Rate limit period. Requires starts_max. At most 1 day. */
+  /**
+   * Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1 second. At most
+   * 1 day.
+   */
   startsPerMs: number;
 }
 

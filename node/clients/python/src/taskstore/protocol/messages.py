@@ -128,7 +128,8 @@ class GroupLimits(TypedDict, total=False):
     """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
     1,000,000."""
     starts_per: Seconds
-    """Rate limit period. Requires starts_max. At most 1 day."""
+    """Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1
+    second. At most 1 day."""
 
 
 class QueueStats(TypedDict):
