@@ -58,7 +58,7 @@ impl AuditEntry {
     pub fn count(&mut self, response: &Response) {
         self.tasks = match response {
             Response::QueueDeleted { tasks, .. } => Some(*tasks),
-            Response::Outcome(Outcome::Acted(results)) => {
+            Response::Outcome(Outcome::Acted(results) | Outcome::Continuing { results, .. }) => {
                 Some(results.iter().flatten().count() as u64)
             }
             Response::Outcome(outcome) => outcome.bulk_progress().map(|it| it.tasks),

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use taskstore_proto::v1::QueueRules;
 
 use crate::request::{Error, ListQueues, LocalRequest, Purpose, Request, Samples};
-use state::commands::{Action, Command, Lease, SettingsChange, Target};
+use state::commands::{Command, Lease, SettingsChange, Target};
 use state::model::{Creation, Feature, Level, Name, Rejection, TaskId};
 use storage::shared_state::SharedState;
 use storage::version;
@@ -86,13 +86,12 @@ pub fn of_command(command: &Command) -> Level {
                 Feature::GroupOverrides.level()
             }
         },
-        Command::Act(act) if act.action == Action::Prune => Feature::NeededResults.level(),
-        Command::Act(act) => match &act.target {
-            Target::Filter(filter) => filter.selection.level().max(Feature::TaskActions.level()),
+        Command::Act(act) => act.action.level().max(match &act.target {
+            Target::Filter(filter) => filter.selection.level(),
             Target::Found(..) => Feature::SearchActions.level(),
             Target::Workflow(_) => Feature::Workflows.level(),
-            Target::Ids(_) => Feature::TaskActions.level(),
-        },
+            Target::Ids(_) => Level::FIRST,
+        }),
         Command::CreateUnique(_) => Feature::UniqueTasks.level(),
         Command::Write(write) => write.level(),
         Command::CreateLinked(_) => Feature::Links.level(),

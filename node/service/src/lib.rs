@@ -19,6 +19,7 @@
 
 pub mod authorization;
 mod backend;
+mod bulk;
 mod capacity;
 mod claims;
 pub mod clock;

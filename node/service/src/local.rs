@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::bulk::{self, ACT_MARGIN};
 use crate::error::AttemptError;
-use crate::leader::writes::ACT_MARGIN;
 use crate::long_poll::LongPolls;
 use crate::pool::Priority;
 use crate::reader::Reader;
 use crate::request::{Error, LocalRequest, Purpose, Request, Response};
 use crate::router::Router;
-use state::commands::{Action, BulkProgress, Command, Target, TaskAction};
+use state::commands::{Action, BulkProgress, Command, Outcome, Target, TaskAction};
 use state::model::{Caller, Encoded, Name, Permission};
 use state::query::{
     Failures, GroupQuery, GroupScan, ListWorkflows, Search, StepEnd, WorkflowQuery,
@@ -210,7 +210,12 @@ impl LocalReads {
                     searcher.failures(search, deadline).await?,
                 ))
             }
-            Purpose::Act(action) => self.act(search, action, deadline).await,
+            Purpose::Act(action) => {
+                let level = self.reader.state.read(|state| state.feature_level());
+                let pass = || self.act(search.clone(), action, deadline);
+                let outcome = bulk::in_passes(level, deadline, pass).await?;
+                Ok(Response::Outcome(outcome))
+            }
         }
     }
 
@@ -221,7 +226,7 @@ impl LocalReads {
         mut search: Search,
         action: Action,
         deadline: Instant,
-    ) -> Result<Response, Error> {
+    ) -> Result<Outcome, Error> {
         let left = deadline.saturating_duration_since(Instant::now());
         let (filter, until) = (
             Box::new(search.filter.clone()),
@@ -262,6 +267,6 @@ impl LocalReads {
             Err(_) if progress.tasks > 0 => search.filter.after_seq,
             result => result?,
         };
-        Ok(Response::Outcome(progress.into()))
+        Ok(progress.into())
     }
 }

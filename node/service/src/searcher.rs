@@ -92,6 +92,8 @@ impl Searcher {
             if action.is_none_or(|action| action.changes(state, row)) {
                 count.tasks += 1;
                 count.unfinished += u64::from(row.finished_ms().is_none());
+                let is_delete = action.is_some_and(|it| it.candidates() == Action::Delete);
+                count.needed += u64::from(is_delete && state.is_spared(row));
             }
         };
         self.for_each(search, deadline, add).await?;

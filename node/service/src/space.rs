@@ -30,7 +30,9 @@ fn lacks_space(outcome: &Outcome) -> bool {
     }
     match outcome {
         Outcome::Created(items) => items.iter().any(rejects),
-        Outcome::Settled(items) | Outcome::Acted(items) => items.iter().any(rejects),
+        Outcome::Settled(items)
+        | Outcome::Acted(items)
+        | Outcome::Continuing { results: items, .. } => items.iter().any(rejects),
         Outcome::Extended(result) => rejects(result),
         Outcome::Queue(result) => rejects(result),
         Outcome::Group(result) => rejects(result),
@@ -42,6 +44,7 @@ fn lacks_space(outcome: &Outcome) -> bool {
         | Outcome::Reserved(_)
         | Outcome::ActedOnAll { .. }
         | Outcome::Pruned(_)
+        | Outcome::Erased { .. }
         | Outcome::Sealed
         | Outcome::NamespaceDeleted(_) => false,
     }

@@ -8,7 +8,7 @@ mod show;
 mod version;
 mod wait_reason;
 
-pub use self::filter::state_parser;
+pub use self::filter::{parser_of_states, state_parser};
 pub use self::show::state_name;
 
 use std::io::IsTerminal;

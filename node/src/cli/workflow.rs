@@ -1,25 +1,38 @@
 //! `taskstore workflow`: lists workflows, and reads or changes all steps of one.
 
 use anyhow::bail;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use taskstore_api::v1;
+use taskstore_api::v1::{self, TaskState, WorkflowStatus};
 
 use super::connection::Session;
+use super::output::escaped;
 use super::output::table::{fields, print_table};
-use super::task::{state_name, state_parser};
+use super::task::{parser_of_states, state_name, state_parser};
+
+const STATES: [TaskState; 4] = [
+    TaskState::Running,
+    TaskState::Completed,
+    TaskState::Discarded,
+    TaskState::Cancelled,
+];
 
 #[derive(Debug, Subcommand)]
 pub enum Action {
     /// List workflows, newest first.
     List {
+        /// Only workflows with these statuses. A failing one is unfinished, and has a retrying or dead-lettered step. A
+        /// stuck one awaits a redrive, and a failed one cannot resume.
+        #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = status_parser())]
+        status: Vec<i32>,
         /// Only workflows in these states. A discarded one has stopped at a dead letter.
-        #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = state_parser())]
+        #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = parser_of_states(STATES.into()))]
         state: Vec<i32>,
         /// Maximum number of workflows to show.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
     },
-    /// Show a workflow's state and its steps, from the last to the first.
+    /// Show a workflow's status, its failing step's error, and its steps from the last to the first.
     Get {
         #[command(flatten)]
         workflow: Workflow,
@@ -48,10 +61,36 @@ pub struct Workflow {
     id: String,
 }
 
+fn status_name(status: WorkflowStatus) -> String {
+    let name = status.as_str_name();
+    name.trim_start_matches("WORKFLOW_STATUS_").to_lowercase()
+}
+
+fn status_parser() -> impl TypedValueParser<Value = i32> {
+    let statuses = || (1..).map_while(|number| WorkflowStatus::try_from(number).ok());
+    let names = statuses().map(status_name).map(PossibleValue::new);
+    PossibleValuesParser::new(names).map(move |name| {
+        let status = statuses().find(|it| status_name(*it).eq_ignore_ascii_case(&name));
+        i32::from(status.expect("the name is a possible value"))
+    })
+}
+
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = store.namespace.clone();
     let (action, workflow) = match action {
-        Action::List { state, limit } => return list(store, state, limit).await,
+        Action::List {
+            status,
+            state,
+            limit,
+        } => {
+            let request = v1::ListWorkflowsRequest {
+                namespace,
+                statuses: status,
+                states: state,
+                ..Default::default()
+            };
+            return list(store, request, limit).await;
+        }
         Action::Get {
             workflow,
             state,
@@ -98,22 +137,25 @@ async fn check_resumed(store: &Session, id: String) -> anyhow::Result<()> {
         .get_workflow(request)
         .await
         .map(|it| it.state());
-    if let Ok(v1::TaskState::Cancelled | v1::TaskState::Discarded) = state {
+    if let Ok(TaskState::Cancelled | TaskState::Discarded) = state {
         bail!("the workflow cannot resume, because a step or its payload is gone; create it again");
     }
     Ok(())
 }
 
-async fn list(store: &Session, states: Vec<i32>, limit: u32) -> anyhow::Result<()> {
-    let mut request = v1::ListWorkflowsRequest {
-        namespace: store.namespace.clone(),
-        states,
-        ..Default::default()
-    };
+async fn list(
+    store: &Session,
+    mut request: v1::ListWorkflowsRequest,
+    limit: u32,
+) -> anyhow::Result<()> {
     let mut workflows = Vec::new();
     let listed = loop {
         request.page_size = (limit - workflows.len() as u32).min(limits::PAGE_SIZE_MAX as u32);
         let mut page = store.client.list_workflows(request.clone()).await?;
+        // An older store ignores the filter.
+        if !request.statuses.is_empty() && page.workflows.iter().any(|it| it.status == 0) {
+            bail!("the store is too old for --status; upgrade it first");
+        }
         workflows.append(&mut page.workflows);
         if page.next_page_token.is_empty() || workflows.len() == limit as usize {
             break v1::ListWorkflowsResponse { workflows, ..page };
@@ -129,18 +171,33 @@ fn print_list(listed: &v1::ListWorkflowsResponse) {
         return eprintln!("no workflows");
     }
     let rows = listed.workflows.iter().map(|workflow| {
-        let error = workflow.error.lines().next().unwrap_or_default().into();
-        fields(&v1::ListedWorkflow {
-            error,
+        // An older store reports only dead letters.
+        let (step, error) = match workflow.status {
+            0 => (&workflow.failed_step, &workflow.error),
+            _ => (&workflow.failing_step, &workflow.failing_error),
+        };
+        let mut row = fields(&v1::ListedWorkflow {
+            failing_step: step.clone(),
+            error: error.lines().next().unwrap_or_default().into(),
             ..workflow.clone()
-        })
+        });
+        row.retain(|(name, _)| name != "status" || workflow.status != 0);
+        row
     });
     print_table(
         rows,
-        &["id", "queue", "state", "created", "failed_step", "error"],
+        &[
+            "id",
+            "queue",
+            "status",
+            "state",
+            "created",
+            "failing_step",
+            "error",
+        ],
     );
     if !listed.next_page_token.is_empty() {
-        eprintln!("There may be more workflows; use --state or --limit.");
+        eprintln!("There may be more workflows; use --status or --limit.");
     }
 }
 
@@ -171,7 +228,16 @@ fn print(workflow: &v1::Workflow) {
             .map(|it| format!("{} {}", it.steps, state_name(it.state))),
     );
     if !counts.is_empty() {
-        println!("{}: {}", state_name(workflow.state), counts.join(", "));
+        let status = match workflow.status() {
+            WorkflowStatus::Unspecified => state_name(workflow.state),
+            status => status_name(status),
+        };
+        println!("{status}: {}", counts.join(", "));
+    }
+    if !workflow.failing_step.is_empty() {
+        let error = workflow.failing_error.lines().next().unwrap_or_default();
+        let line = format!("step {} failed: {error}", workflow.failing_step);
+        println!("{}", escaped(line.trim_end_matches([':', ' '])));
     }
     let rows = workflow.steps.iter().map(|step| {
         let error = step.error.lines().next().unwrap_or_default().into();

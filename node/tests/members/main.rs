@@ -53,4 +53,5 @@ mod task_command;
 mod tasks;
 mod traces;
 mod upgrade;
+mod workflow_operations;
 mod workflows;

@@ -86,7 +86,7 @@ fn a_workflow_needs_permissions_on_all_its_queues() {
 }
 
 /// Creates each step in the queue that is named like it. Returns the response.
-fn create(store: &Store, steps: Value) -> String {
+pub fn create(store: &Store, steps: Value) -> String {
     let effect = |task: &Value| json!({"create": {"queue": task["id"], "task": task}});
     let effects = Vec::from_iter(steps.as_array().unwrap().iter().map(effect));
     let body = json!({"effects": effects}).to_string();
@@ -96,14 +96,14 @@ fn create(store: &Store, steps: Value) -> String {
     )
 }
 
-fn settle(store: &Store, queue: &str, how: &str) {
+pub fn settle(store: &Store, queue: &str, how: &str) {
     let claimed = &store.line(&format!("task claim {queue} --json")).json()["tasks"][0];
     let [id, token] =
         [&claimed["task"]["id"], &claimed["lease_token"]].map(|it| it.as_str().unwrap());
     store.line(&format!("task {how} {id} --token {token}")).ok();
 }
 
-fn state(store: &Store, id: &str) -> Value {
+pub fn state(store: &Store, id: &str) -> Value {
     store.line(&format!("task get {id} --json")).json()["state"].take()
 }
 

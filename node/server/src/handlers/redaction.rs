@@ -17,7 +17,7 @@ const STOPPED: &str = "the workflow stopped: ";
 pub struct Viewer {
     pub rules: Arc<AccessRow>,
     caller: Caller,
-    /// A list of workflows does not name its namespace.
+    /// A workflow does not name its namespace.
     workflows_in: Option<Name>,
     pub has_redacted_tasks: bool,
 }
@@ -28,6 +28,7 @@ impl Viewer {
             Request::Local(LocalRequest::ListWorkflows { list, .. }) => {
                 Some(list.namespace.clone())
             }
+            Request::Local(LocalRequest::Workflow { query, .. }) => Some(query.namespace.clone()),
             _ => None,
         };
         Viewer {
@@ -106,6 +107,10 @@ impl Redact for v1::ListResponse {
 
 impl Redact for v1::Workflow {
     fn redact(&mut self, viewer: &mut Viewer) {
+        let is_readable = |step: &v1::Task| step.id == self.failing_step && viewer.may_read(step);
+        if !self.steps.iter().any(is_readable) && !viewer.may_read_workflow_errors() {
+            hide(&mut self.failing_error);
+        }
         self.steps.iter_mut().for_each(|task| task.redact(viewer));
     }
 }
@@ -113,9 +118,10 @@ impl Redact for v1::Workflow {
 impl Redact for v1::ListWorkflowsResponse {
     fn redact(&mut self, viewer: &mut Viewer) {
         if !viewer.may_read_workflow_errors() {
-            self.workflows
-                .iter_mut()
-                .for_each(|workflow| hide(&mut workflow.error));
+            for workflow in &mut self.workflows {
+                hide(&mut workflow.error);
+                hide(&mut workflow.failing_error);
+            }
         }
     }
 }

@@ -146,38 +146,49 @@ pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
     })
 }
 
+/// The result for each id of an action.
+fn acted(response: Response) -> ApiResult<Vec<Result<v1::SettleResponse, Rejection>>> {
+    let (results, continuing) = expect_response!(response,
+        Response::Outcome(Outcome::Acted(results)) => (results, Vec::new()),
+        Response::Outcome(Outcome::Continuing { results, positions }) => (results, positions),
+    )?;
+    let of_one = |(result, position): (Result<Settled, Rejection>, u32)| {
+        Ok(v1::SettleResponse {
+            workflow_continues: continuing.contains(&position),
+            ..settle_response(result?)
+        })
+    };
+    Ok(results.into_iter().zip(0..).map(of_one).collect())
+}
+
 pub fn act_on_one(response: Response) -> ApiResult<v1::SettleResponse> {
-    let results =
-        expect_response!(response, Response::Outcome(Outcome::Acted(results)) => results)?;
-    Ok(settle_response(one(results)??))
+    Ok(one(acted(response)?)??)
 }
 
 pub fn act(response: Response) -> ApiResult<v1::ActResponse> {
     use v1::act_result::Result as Item;
-    let of_one = |result: Result<Settled, Rejection>| {
+    if let Response::Outcome(outcome) = &response
+        && let Some(progress) = outcome.bulk_progress()
+    {
+        return Ok(v1::ActResponse {
+            results: Vec::new(),
+            tasks: progress.tasks,
+            more: progress.next_after_seq > 0,
+            spared: progress.spared,
+            needed: progress.needed,
+        });
+    }
+    let of_one = |result: Result<v1::SettleResponse, Rejection>| {
         let item = match result {
-            Ok(done) => Item::Done(settle_response(done)),
+            Ok(done) => Item::Done(done),
             Err(rejection) => Item::Error(Problem::from(rejection).into_item()),
         };
         v1::ActResult { result: Some(item) }
     };
-    expect_response!(response,
-        Response::Outcome(Outcome::ActedOnAll { tasks, next_after_seq }) => v1::ActResponse {
-            tasks,
-            more: next_after_seq > 0,
-            ..Default::default()
-        },
-        Response::Outcome(Outcome::Pruned(progress)) => v1::ActResponse {
-            tasks: progress.tasks,
-            spared: progress.spared,
-            more: progress.next_after_seq > 0,
-            ..Default::default()
-        },
-        Response::Outcome(Outcome::Acted(results)) => v1::ActResponse {
-            results: results.into_iter().map(of_one).collect(),
-            ..Default::default()
-        },
-    )
+    Ok(v1::ActResponse {
+        results: acted(response)?.into_iter().map(of_one).collect(),
+        ..Default::default()
+    })
 }
 
 pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
@@ -207,7 +218,9 @@ pub fn workflow(response: Response, query: &WorkflowQuery) -> ApiResult<v1::Work
             after_seq => page_token::encode_steps(after_seq, query),
         },
         steps: page.steps.tasks.into_iter().map(|view| view.task).collect(),
-        ..Default::default()
+        status: page.summary.status.into(),
+        failing_step: page.summary.failing_step,
+        failing_error: page.summary.failing_error,
     })
 }
 

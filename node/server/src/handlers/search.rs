@@ -9,7 +9,7 @@ use super::{create, local_read, page_size, page_token, responses, tasks};
 use crate::error::ApiResult;
 use service::request::{List, LocalRequest, Purpose, Request};
 use state::commands::{Action, Command, Target, TaskAction};
-use state::model::{Level, TaskState};
+use state::model::{Feature, Level, TaskState};
 use state::query::{Criteria, Fingerprint, Search, Selection, TaskFilter};
 use state::validate::{Bounded, Fields, REQUEST, each};
 
@@ -143,21 +143,27 @@ fn action(number: i32) -> ApiResult<Action> {
     }
 }
 
-/// A delete by state and time alone is a cleanup. Any other may be an erasure, which must leave nothing behind.
+/// A delete by state, time and kind is routine. One by state and label or group may be the erasure of a customer, but
+/// not of work in progress. Any other may be an erasure that must leave nothing behind.
 fn for_search(action: Action, search: &Search, level: Level) -> Action {
     let Search {
         filter, criteria, ..
     } = search;
-    let by_time = Criteria {
+    let by_time_and_group = Criteria {
         since_ms: criteria.since_ms,
         before_ms: criteria.before_ms,
+        group: criteria.group.clone(),
         ..Criteria::default()
     };
-    let is_cleanup =
-        *criteria == by_time && filter.kind.is_empty() && filter.selection.labels.is_empty();
-    match action {
-        Action::Delete if is_cleanup => Action::routine_delete(level),
-        other => other,
+    if action != Action::Delete || *criteria != by_time_and_group {
+        return action;
+    }
+    let has_states = !filter.selection.states.is_empty();
+    let has_owner = !(filter.selection.labels.is_empty() && criteria.group.is_empty());
+    match has_owner {
+        false if has_states || filter.kind.is_empty() => Action::routine_delete(level),
+        true if has_states && level.has(Feature::WorkflowActions) => Action::Purge,
+        _ => Action::Delete,
     }
 }
 
@@ -165,7 +171,7 @@ fn for_search(action: Action, search: &Search, level: Level) -> Action {
 fn default_states(action: Action) -> &'static [TaskState] {
     match action {
         Action::Run => &[TaskState::Discarded],
-        Action::Cancel | Action::Delete | Action::Prune => &[],
+        Action::Cancel | Action::Delete | Action::Prune | Action::Purge => &[],
     }
 }
 

@@ -5,10 +5,11 @@ use taskstore_wire::v1;
 use super::operations::{MapResponse, Prepared};
 use super::responses::expect_response;
 use super::{page_size, page_token, responses, search, tasks};
+use crate::error::ApiResult;
 use service::request::{LocalRequest, Request, Response};
 use state::model::TaskState;
 use state::query::{ListWorkflows, WorkflowQuery};
-use state::validate::REQUEST;
+use state::validate::{REQUEST, each};
 
 pub fn get(request: v1::GetWorkflowRequest) -> Prepared<impl MapResponse<v1::Workflow>> {
     let mut query = WorkflowQuery {
@@ -45,6 +46,7 @@ pub fn list(
     let list = ListWorkflows {
         namespace: namespace.clone(),
         states,
+        statuses: statuses(&request.statuses)?,
         page_size: page_size(request.page_size),
         before_seq: Some(match &*request.page_token {
             "" => u64::MAX,
@@ -59,4 +61,16 @@ pub fn list(
             next_page_token: next.map(token).unwrap_or_default(),
         })
     }))
+}
+
+fn statuses(numbers: &[i32]) -> ApiResult<Vec<v1::WorkflowStatus>> {
+    let mut statuses = each("statuses", numbers, |at, number| {
+        let status = v1::WorkflowStatus::try_from(*number).ok();
+        let status = status.filter(|it| *it != v1::WorkflowStatus::Unspecified);
+        status.ok_or_else(|| at.invalid("", format!("must be a workflow status, got {number}")))
+    })?;
+    // Each workflow is compared with the whole list.
+    statuses.sort();
+    statuses.dedup();
+    Ok(statuses)
 }

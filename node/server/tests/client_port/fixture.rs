@@ -313,6 +313,7 @@ pub fn success(request: &Request) -> Response {
         Request::Local(LocalRequest::ListGroups(_)) => Response::Groups(Encoded::default()),
         Request::Local(LocalRequest::ListWorkflows { .. }) => {
             let workflow = v1::ListedWorkflow {
+                status: v1::WorkflowStatus::Running.into(),
                 state: v1::TaskState::Running.into(),
                 ..Default::default()
             };
@@ -381,6 +382,10 @@ pub fn success(request: &Request) -> Response {
                 last_step: query.id.clone(),
                 state: state::model::TaskState::Running,
                 counts: [1; 8],
+                summary: state::query::WorkflowSummary {
+                    status: v1::WorkflowStatus::Running,
+                    ..Default::default()
+                },
                 steps: state::query::TaskPage {
                     tasks: vec![task_view("a")],
                     next_after_seq: 1,

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{Leader, with_caller};
+use crate::bulk::{self, ACT_MARGIN};
 use crate::clock::now_ms;
 use crate::error::{AttemptError, RETRY_AFTER, commit_timeout, flatten, stopping};
 use crate::pool::Priority;
@@ -21,8 +22,6 @@ use state::query::Selection;
 
 /// Time reserved for committing a throttled command before its deadline.
 const COMMIT_MARGIN: Duration = Duration::from_secs(1);
-/// Time that must remain to start another entry of a bulk action.
-pub(crate) const ACT_MARGIN: Duration = Duration::from_secs(2);
 /// How long a peer's report of a nearly full disk stays valid.
 const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
 /// How long a claim that has tasks waits for memory for their payloads, and how often it checks.
@@ -101,6 +100,23 @@ impl Leader {
     /// or a later entry fails, the outcome reports partial progress.
     pub(super) async fn act(
         &self,
+        act: TaskAction,
+        by: Option<&Caller>,
+        deadline: Instant,
+    ) -> Result<Outcome, AttemptError> {
+        let pass = || self.act_once(act.clone(), by, deadline);
+        match act.target {
+            Target::Filter(_) => {
+                let level = self.level_gate.level();
+                bulk::in_passes(level, deadline, pass).await
+            }
+            // The member that searched repeats the whole search.
+            Target::Found(..) | Target::Ids(_) | Target::Workflow(_) => pass().await,
+        }
+    }
+
+    async fn act_once(
+        &self,
         mut act: TaskAction,
         by: Option<&Caller>,
         deadline: Instant,
@@ -157,12 +173,24 @@ impl Leader {
                 Action::routine_delete(level),
             ),
         };
-        let delete = TaskAction {
-            namespace: namespace.clone(),
-            target: Target::Filter(TaskFilter::new(queue.clone(), selection)),
-            action,
+        let delete = async |action| {
+            let delete = TaskAction {
+                namespace: namespace.clone(),
+                target: Target::Filter(TaskFilter::new(queue.clone(), selection.clone())),
+                action,
+            };
+            let outcome = self.act_once(delete, None, deadline).await;
+            outcome.map(|it| it.bulk_progress())
         };
-        let progress = self.act(delete, None, deadline).await?.bulk_progress();
+        let mut progress = delete(action).await?;
+        // Steps that were only kept go with their queue. A result that became needed meanwhile must stay.
+        if let Some(first) = &mut progress
+            && first.spared > 0
+            && first.next_after_seq == 0
+            && self.state.read(in_use) == 0
+        {
+            first.advance(delete(Action::Delete).await?.unwrap_or_default());
+        }
         let (deleted, is_done) =
             progress.map_or((0, false), |it| (it.tasks, it.next_after_seq == 0));
         if !is_done {

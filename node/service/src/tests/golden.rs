@@ -5,7 +5,9 @@ use taskstore_proto::v1;
 
 use crate::peer::response::{PeerResponse, Task};
 use crate::request::*;
-use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
+use state::commands::{
+    BulkProgress, Claimed, Command, Condition, Delete, Effect, Outcome, Settled, Write, WriteResult,
+};
 use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token,
@@ -373,6 +375,27 @@ fn of_level_9(golden: &mut Golden) {
     }
 }
 
+fn of_level_10(golden: &mut Golden) {
+    let erased = BulkProgress {
+        tasks: 1,
+        spared: 2,
+        next_after_seq: 3,
+        needed: 4,
+    };
+    let cancelled = Settled {
+        state: TaskState::Cancelled,
+        revision: 5,
+    };
+    let continuing = Outcome::Continuing {
+        results: vec![Ok(cancelled)],
+        positions: vec![0],
+    };
+    for (what, outcome) in [("erased", erased.into()), ("continuing", continuing)] {
+        let response = Ok::<_, Error>(PeerResponse::Outcome(outcome));
+        golden.line(&format!("10/answer/{what}"), response);
+    }
+}
+
 pub(crate) fn acquired() -> Response {
     let written = WriteResult {
         done: true,
@@ -400,5 +423,6 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_7(&mut golden);
     of_level_8(&mut golden);
     of_level_9(&mut golden);
+    of_level_10(&mut golden);
     golden.check(include_str!("golden.txt"));
 }

@@ -8,7 +8,7 @@ use taskstore_api::CallError;
 use taskstore_api::v1::{self, Action, TaskState};
 
 use super::args::Targets;
-use super::show::state_name;
+use super::show::{quoted, state_name};
 use super::version;
 use crate::cli::connection::Session;
 
@@ -46,6 +46,12 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
                 it.tasks, it.unfinished
             )
         });
+        if count.needed > 0 {
+            eprintln!(
+                "warning: a workflow still needs {} of them, and may not finish without them",
+                count.needed
+            );
+        }
         return Ok(());
     }
     if let Some(flag) = version::new_flag(&filter) {
@@ -74,13 +80,19 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     while all.more {
         let next = store.client.act(request.clone()).await?;
         (all.tasks, all.more) = (all.tasks + next.tasks, next.more);
-        all.spared = next.spared;
+        (all.needed, all.spared) = (all.needed + next.needed, next.spared);
     }
     store.print(&all, |all| println!("{} changed", all.tasks));
     if all.spared > 0 {
         eprintln!(
-            "spared {} tasks whose results a workflow still needs; delete them by id to stop that workflow",
+            "spared {} tasks that a workflow still needs; `taskstore workflow delete` deletes a whole workflow",
             all.spared
+        );
+    }
+    if all.needed > 0 {
+        eprintln!(
+            "warning: a workflow still needed {} of them, and may not finish without them",
+            all.needed
         );
     }
     Ok(())
@@ -94,13 +106,20 @@ async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Res
             Action::Delete => println!("{id} deleted"),
             _ => println!("{id} {}", state_name(settled.state)),
         };
+        let step = quoted(&id);
         let (namespace, id) = (store.namespace.clone(), id.clone());
         let settled = match action {
             Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
             Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
             _ => client.run(v1::RunRequest { namespace, id }).await,
         };
-        store.print(&settled?, print);
+        let settled = settled?;
+        store.print(&settled, print);
+        if settled.workflow_continues {
+            eprintln!(
+                "warning: other steps of its workflow can still run; to stop them, run `taskstore workflow cancel {step}`"
+            );
+        }
     }
     Ok(())
 }

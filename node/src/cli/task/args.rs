@@ -17,7 +17,9 @@ use crate::cli::output::columns::Columns;
 
 const RETRY_HELP: &str =
     "Without --state, --error or --fingerprint, --queue selects only discarded tasks.";
-const DELETE_HELP: &str = "--since selects only finished tasks, and so does --before without --state, --error or --fingerprint. See --include-unfinished.";
+const DELETE_HELP: &str = "--since selects only finished tasks, and so does --before without --state, --error or --fingerprint. See --include-unfinished.
+
+A delete by state and time spares the steps that a workflow still needs, also with --state and --kind. With --state and --label or --group, it spares them only while the workflow is unfinished. Any other filter deletes them, and reports how many.";
 const FAILURES_HELP: &str = "To retry a group: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`, with the same filter options";
 
 #[derive(Debug, Clone, Subcommand)]
@@ -44,7 +46,7 @@ pub enum Action {
         #[command(flatten)]
         payload: Payload,
     },
-    /// Cancel tasks. A running task loses its lease.
+    /// Cancel tasks. A running task loses its lease. To cancel a whole workflow, use `taskstore workflow cancel`.
     Cancel(Targets),
     /// Delete tasks in any state. Their ids can be reused.
     #[command(after_help = DELETE_HELP)]

@@ -67,7 +67,11 @@ impl Filter {
 
 /// Accepts the names of the API and those of the web UI.
 pub fn state_parser() -> impl TypedValueParser<Value = i32> {
-    let states = || (1..).map_while(|number| TaskState::try_from(number).ok());
+    let states = (1..).map_while(|number| TaskState::try_from(number).ok());
+    parser_of_states(states.collect())
+}
+
+pub fn parser_of_states(states: Vec<TaskState>) -> impl TypedValueParser<Value = i32> {
     let names = |state: TaskState| {
         PossibleValue::new(state_name(state.into())).aliases(match state {
             TaskState::Retryable => Some("retrying"),
@@ -75,8 +79,10 @@ pub fn state_parser() -> impl TypedValueParser<Value = i32> {
             _ => None,
         })
     };
-    PossibleValuesParser::new(states().map(names)).map(move |name| {
-        let state = states().find(|state| names(*state).matches(&name, true));
-        i32::from(state.expect("the name is a possible value"))
+    PossibleValuesParser::new(states.iter().copied().map(names)).map(move |name| {
+        let state = states
+            .iter()
+            .find(|state| names(**state).matches(&name, true));
+        i32::from(*state.expect("the name is a possible value"))
     })
 }
