@@ -261,6 +261,8 @@ func (r *Recorder) workflow(task *recorded, onlyChildren bool) v1.Workflow {
 		state, status = StateRunning, WorkflowStatusRunning
 	case State(task.State) != StateCompleted || task.Cleanup && task.ChildrenFailed > 0:
 		status = WorkflowStatusStuck
+	default:
+		dead = v1.Task{}
 	}
 	return v1.Workflow{
 		ID: task.ID, State: v1.Enum(state), Steps: steps,

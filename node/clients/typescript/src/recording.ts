@@ -115,9 +115,9 @@ export class Recording {
     for (const one of steps) if (!one.waits_with) steps.push(...this.#children(one));
     const ended = ["DISCARDED", "CANCELLED"].find((state) => steps.some((one) => one.state === state)) ?? "COMPLETED";
     const state = steps.every(isFinished) ? ended : "RUNNING";
-    const dead = this.tasks.find((one) => one.state === "DISCARDED" && steps.includes(one));
-    const isStuck = last.state !== "COMPLETED" || (last.cleanup && this.#failures(last).length > 0);
-    const [unfinished, finished] = [dead ? "FAILING" : "RUNNING", isStuck ? "STUCK" : "COMPLETED"];
+    const isCompleted = state !== "RUNNING" && last.state === "COMPLETED" && !(last.cleanup && last.children_failed);
+    const dead = isCompleted ? undefined : this.tasks.find((one) => one.state === "DISCARDED" && steps.includes(one));
+    const [unfinished, finished] = [dead ? "FAILING" : "RUNNING", isCompleted ? "COMPLETED" : "STUCK"];
     const error = dead?.error ?? "";
     return {
       id: last.id,

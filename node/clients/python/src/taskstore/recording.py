@@ -162,7 +162,7 @@ class Recording:
         elif last["state"] != "COMPLETED" or (last.get("cleanup") and self._failures(last)):
             status = "STUCK"
         else:
-            status = "COMPLETED"
+            status, dead = "COMPLETED", {}
         return {
             "id": last["id"],
             "status": status,

@@ -256,6 +256,7 @@ impl Recording {
             _ if self.failure_of(steps[0]).is_some() => v1::WorkflowStatus::Stuck,
             _ => v1::WorkflowStatus::Completed,
         };
+        let dead = dead.filter(|_| status != v1::WorkflowStatus::Completed);
         let (failing_step, error) = dead.map_or(("", ""), |task| (&task.id, &task.error));
         Ok(v1::Workflow {
             id: steps[0].id.clone(),
