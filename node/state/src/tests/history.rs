@@ -31,7 +31,7 @@ impl History {
 pub fn check(test: &str, cases: u32, entries_max: usize, property: impl Fn(&History) -> Checked) {
     let mut runner = TestRunner::new(ProptestConfig {
         cases: trials::count(cases, 50 * cases),
-        max_shrink_iters: 1_000,
+        max_shrink_iters: 200,
         rng_seed: RngSeed::Fixed(trials::seed(&format!("--lib {test}"))),
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -42,15 +42,14 @@ pub fn check(test: &str, cases: u32, entries_max: usize, property: impl Fn(&Hist
         entries,
         is_verbose: false,
     });
-    let Err(failure) = runner.run(&histories, |history| property(&history)) else {
-        return;
-    };
-    if let TestError::Fail(_, smallest) = &failure {
-        println!("The smallest failing history:");
-        let _ = property(&History {
-            is_verbose: true,
-            ..smallest.clone()
-        });
+    match runner.run(&histories, |history| property(&history)) {
+        Ok(()) => {}
+        Err(TestError::Abort(reason)) => panic!("{reason}"),
+        Err(TestError::Fail(reason, mut smallest)) => {
+            println!("The smallest failing history:");
+            smallest.is_verbose = true;
+            let _ = property(&smallest);
+            panic!("{reason}");
+        }
     }
-    panic!("{failure}");
 }

@@ -52,3 +52,4 @@ mod takeover;
 mod transitions;
 mod unhandled;
 mod unique_keys;
+mod workflow_status;

@@ -43,7 +43,7 @@ fn pause_group(client: Client<'_>, number: u64, duration_ms: u64) {
 type Shape = fn(Client<'_>, u64);
 
 #[rustfmt::skip]
-const SHAPES: [(&str, Shape); 17] = [
+const SHAPES: [(&str, Shape); 18] = [
     ("waiting", |mut client, at| client.create(uuid(at)).unwrap()),
     ("completed", |client, at| settled(client, uuid(at), result_of(10))),
     ("dead letter", |client, at| settled(client, uuid(at), failure_of(32, true))),
@@ -61,6 +61,10 @@ const SHAPES: [(&str, Shape); 17] = [
         client.create_all(vec![v1::NewTask { not_before_ms: 2 * START_MS, ..uuid(at) }, child]).unwrap();
         let lease = client.claim(1).remove(0);
         client.settle(&lease, result_of(10)).unwrap();
+    }),
+    ("workflow", |mut client, at| {
+        let first = v1::NewTask { parent: uuid(at).id, ..uuid(ROWS + at) };
+        client.create_all(vec![v1::NewTask { needs_success: true, ..uuid(at) }, first]).unwrap();
     }),
     ("paused group", |client, at| pause_group(client, at, 0)),
     ("timed pause", |client, at| pause_group(client, at, 3_600_000)),

@@ -224,3 +224,50 @@ fn a_late_complete_with_a_kept_payload_releases_the_results_that_it_read() {
     world.pass(Limits::default().finished_age_ms_max - 1);
     assert!(world.get("charge").is_none() && world.get("ship").is_some());
 }
+
+/// A workflow whose first step is a dead letter, and whose last step is a running cleanup step.
+fn cleaning_up() -> (World, Lease) {
+    let mut world = latest_world();
+    let cleanup = v1::NewTask {
+        id: "unlock".into(),
+        cleanup: true,
+        ..plain()
+    };
+    let steps = vec![cleanup, step("import", "unlock")];
+    world.client("ns").create_all(steps).unwrap();
+    let import = world.client("ns").claim(1).remove(0);
+    world.client("ns").settle(&import, discard()).unwrap();
+    let unlock = world.client("ns").claim(1).remove(0);
+    (world, unlock)
+}
+
+#[test]
+fn a_kept_last_step_must_fit_and_is_not_evicted() {
+    let (mut world, unlock) = cleaning_up();
+    world.one(quota("ns", 20_000));
+    let rejected = world.client("ns").settle(&unlock, result_of(30_000));
+    assert_eq!(shortage(rejected.unwrap_err()).parent, None);
+    let settled = world.client("ns").settle(&unlock, result_of(9_000));
+    settled.unwrap();
+    for _ in 0..200 {
+        world.client("flood").run(result_of(10_000));
+    }
+    assert!(world.evicted(Evicted::Tasks) > 0);
+    assert_eq!(world.message("unlock").result.len(), 9_000);
+    world.check();
+}
+
+#[test]
+fn a_retry_needs_room_for_the_last_step_that_it_keeps() {
+    let (mut world, unlock) = cleaning_up();
+    let settled = world.client("ns").settle(&unlock, result_of(30_000));
+    settled.unwrap();
+    world.act("import", Action::Cancel).unwrap();
+    world.one(quota("ns", 20_000));
+    shortage(world.act("import", Action::Run).unwrap_err());
+    let outcome = act_on_workflow(&mut world, "import", Action::Run);
+    assert!(matches!(outcome, Outcome::ActRejected(_)), "{outcome:?}");
+    world.one(quota("ns", 40_000));
+    world.act("import", Action::Run).unwrap();
+    world.check();
+}

@@ -13,7 +13,7 @@ impl Model {
         new: &NewTask,
         options: &TaskOptions,
     ) -> Result<Creation, Reason> {
-        self.within_limits(queue, new, |model| model.insert(queue, new, options))
+        self.within_limits(queue, new, |model| model.insert(queue, new, options, true))
     }
 
     /// A transaction that settles a task and creates its successor.
@@ -41,7 +41,9 @@ impl Model {
         self.check_store_limit(new)?;
         self.within_limits(queue, new, |model| {
             model.settle(at, &settle)?;
-            model.insert(queue, new, &create.new.options).map(drop)
+            model
+                .insert(queue, new, &create.new.options, false)
+                .map(drop)
         })
     }
 
@@ -56,7 +58,7 @@ impl Model {
         let mut changed = self.clone();
         for effect in &write.effects {
             if let Effect::CreateTask(create) = effect {
-                changed.insert(&create.queue, &create.new.task, &create.new.options)?;
+                changed.insert(&create.queue, &create.new.task, &create.new.options, true)?;
             }
         }
         *self = changed;
@@ -73,12 +75,20 @@ impl Model {
         let mut changed = self.clone();
         let result = change(&mut changed)?;
         let (before, mut after) = (self.length(queue.as_str()), changed.length(queue.as_str()));
-        // Steps that stop as a consequence make no room for this change.
-        for step in changed.tasks.iter().filter(|task| task.is_stopped) {
-            if step.queue == queue.as_str()
-                && self.count(|task| task.seq == step.seq && task.is_unfinished()) > 0
-            {
-                after = (after.0 + 1, after.1 + step.bytes);
+        // Steps that stop or resume as a consequence neither make nor take room for this change.
+        for was in self
+            .tasks
+            .iter()
+            .filter(|task| task.queue == queue.as_str())
+        {
+            match changed.tasks.iter().find(|task| task.seq == was.seq) {
+                Some(is) if was.is_unfinished() && is.is_stopped => {
+                    after = (after.0 + 1, after.1 + was.bytes)
+                }
+                Some(is) if was.is_stopped && is.is_unfinished() => {
+                    after = (after.0 - 1, after.1 - was.bytes)
+                }
+                _ => {}
             }
         }
         let settings = self.queue(queue.as_str()).settings;
@@ -101,6 +111,7 @@ impl Model {
         queue: &Name,
         new: &NewTask,
         options: &TaskOptions,
+        checks_store_limit: bool,
     ) -> Result<Creation, Reason> {
         let body = format!("{queue} {new:?}");
         let key = options.unique.as_ref().map(|unique| unique.key.clone());
@@ -139,7 +150,9 @@ impl Model {
             }
             replaced = holder.cloned();
         }
-        self.check_store_limit(new)?;
+        if checks_store_limit {
+            self.check_store_limit(new)?;
+        }
         let parent = parent
             .map(|found| found.ok_or(Reason::NotFound))
             .transpose()?;
@@ -249,8 +262,11 @@ impl Model {
                 .tasks
                 .iter_mut()
                 .filter(|task| task.has_payload && task.is_dead());
-            let oldest = dead.min_by_key(|task| (task.until, task.seq));
-            oldest.expect("they take the space").has_payload = false;
+            // A settle in the same transaction may have resumed steps beyond the limit.
+            let Some(oldest) = dead.min_by_key(|task| (task.until, task.seq)) else {
+                return;
+            };
+            oldest.has_payload = false;
         }
     }
 }

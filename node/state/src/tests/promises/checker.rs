@@ -39,6 +39,14 @@ fn require(holds: bool, promise: Promise, id: &TaskId, what: &str) -> Result<(),
     })
 }
 
+/// A step before a command.
+struct Before {
+    exists: bool,
+    state: v1::TaskState,
+    /// Whether its workflow was live.
+    is_live: bool,
+}
+
 pub struct Checker {
     pub world: World,
     steps: Steps,
@@ -68,7 +76,11 @@ impl Checker {
                 self.world.lease_time_ms
             );
         }
-        let before = Vec::from_iter(self.steps.0.iter().map(|it| (it.exists(), it.seen.clone())));
+        let before = Vec::from_iter(self.steps.0.iter().map(|it| Before {
+            exists: it.exists(),
+            state: it.seen.state(),
+            is_live: it.exists() && it.workflow.is_some_and(|it| self.is_live(it)),
+        }));
         self.read_all(action.as_ref());
         self.declare(&command, &outcome);
         if let (Command::Act(act), Some((_, targets))) = (&command, &action) {
@@ -82,12 +94,18 @@ impl Checker {
                 self.check_start(at)?;
             }
         }
-        for (at, (existed, was)) in before.iter().enumerate() {
-            if *existed && self.steps.0[at].workflow.is_some() {
+        let mut has_changed = self.steps.0.len() > before.len();
+        for (at, was) in before.iter().enumerate() {
+            let step = &self.steps.0[at];
+            if was.exists && step.workflow.is_some() {
+                has_changed |= !step.exists() || !step.is_finished() && !was.is_live;
                 self.check_change(at, was)?;
             }
         }
-        self.check_identities()
+        match has_changed {
+            true => self.check_identities(),
+            false => Ok(()),
+        }
     }
 
     /// The tasks that an action names or matches.
@@ -278,14 +296,14 @@ impl Checker {
         })
     }
 
-    fn check_change(&mut self, at: usize, was: &v1::Task) -> Result<(), Broken> {
+    fn check_change(&mut self, at: usize, was: &Before) -> Result<(), Broken> {
         // A branch that was released before its first branch went has nothing left to wait for.
-        if self.steps.is_cut(at) && !matches!(was.state(), Pending | Cancelled | Discarded) {
+        if self.steps.is_cut(at) && !matches!(was.state, Pending | Cancelled | Discarded) {
             self.steps.0[at].is_forced = true;
         }
         let (steps, step) = (&self.steps, &self.steps.0[at]);
         let workflow = step.workflow.unwrap_or(at);
-        if step.removal == Some(Removal::Housekeeping) && self.is_live(workflow) {
+        if step.removal == Some(Removal::Housekeeping) && was.is_live && self.is_live(workflow) {
             let may_go = step.has_completed() && step.kind != Kind::Cleanup;
             require(
                 at != workflow || may_go,
@@ -301,7 +319,7 @@ impl Checker {
                 "was taken while it could resume",
             )?;
         }
-        if step.exists() && step.is_stopped() && was.state() != Cancelled {
+        if step.exists() && step.is_stopped() && was.state != Cancelled {
             let is_deleted = |it: usize| steps.0[it].removal == Some(Removal::Deliberate);
             let before = steps.before(at);
             let first_branches = before

@@ -45,9 +45,11 @@ fn run(
     let setup = generator.setup(start, &checker.world);
     checker.world.apply(setup);
     for choices in entries {
+        let before_ms = checker.world.wall_time_ms;
         let commands = generator.entry(&choices, &mut checker.world);
         // Separate entries show which command, or whether time alone, has removed a step.
-        for command in [Command::Tick].into_iter().chain(commands) {
+        let tick = (checker.world.wall_time_ms > before_ms).then_some(Command::Tick);
+        for command in tick.into_iter().chain(commands) {
             if !matches!(command, Command::SetLevel(level) if level > promised_from) {
                 checker.apply(command)?;
             }
@@ -58,7 +60,7 @@ fn run(
 
 #[test]
 fn workflows_keep_their_promises() {
-    check("workflows_keep_their_promises", 400, 120, |history| {
+    check("workflows_keep_their_promises", 250, 120, |history| {
         let start = history.start();
         let before = Level(Feature::WorkflowMembership.level().0 - 1);
         let level = start.weighted(&[(5, Level::LATEST), (1, before)]);

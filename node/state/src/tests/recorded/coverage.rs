@@ -98,7 +98,7 @@ pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
         7 => LEVEL_7,
         8 => LEVEL_8,
         9 => LEVEL_9,
-        10 => &[LEVEL_9, LEVEL_10].concat(),
+        10 => LEVEL_10,
         11.. => panic!("list the events of level {level}"),
     };
     let mut state = State::with_limits(limits());

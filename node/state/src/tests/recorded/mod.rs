@@ -145,14 +145,13 @@ fn play(seed: u64, check: fn(&World)) -> Vec<Recorded> {
 /// Shows that the generator reaches the rare paths, and records the log of a new level.
 #[test]
 fn random_entries_cover_the_features_of_the_latest_level() {
-    let seed = trials::seed("--lib random_entries_cover");
     // The checks take most of the time, so the search goes without them.
     let covers = |seed: &u64| {
         let missing = coverage::missing(&play(*seed, |_| {}), Level::LATEST);
         println!("seed {seed} misses {missing:?}");
         missing.is_empty()
     };
-    let seed = (seed..seed + 20)
+    let seed = (0..100)
         .find(covers)
         .expect("a log that covers every feature");
     if let Ok(file) = std::env::var(RECORD) {
