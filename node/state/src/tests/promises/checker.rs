@@ -3,7 +3,7 @@
 use taskstore_proto::v1::{self, TaskState::*};
 
 use super::steps::{Kind, Removal, Step, Steps};
-use crate::commands::{Action, Command, Effect, Outcome, Target, TaskAction};
+use crate::commands::{Action, Command, Effect, Outcome, SettleAction, Target, TaskAction};
 use crate::model::{Creation, Level, Name, TaskId, TaskState, Token};
 use crate::query::{ListWorkflows, WorkflowQuery};
 use crate::testing::{World, action_of, name};
@@ -81,6 +81,7 @@ impl Checker {
             state: it.seen.state(),
             is_live: it.exists() && it.workflow.is_some_and(|it| self.is_live(it)),
         }));
+        self.note_completions(&command, &outcome);
         self.read_all(action.as_ref());
         self.declare(&command, &outcome);
         if let (Command::Act(act), Some((_, targets))) = (&command, &action) {
@@ -127,6 +128,29 @@ impl Checker {
         };
         let existing = (0..steps.0.len()).filter(|at| steps.0[*at].exists());
         existing.filter(matches).collect()
+    }
+
+    /// A full store may evict a task in the entry that completes it, so no read shows that.
+    fn note_completions(&mut self, command: &Command, outcome: &Outcome) {
+        let mut settled = Vec::new();
+        match (command, outcome) {
+            (Command::Settle(settles), Outcome::Settled(results)) => {
+                let accepted = settles.iter().zip(results).filter(|(_, it)| it.is_ok());
+                settled.extend(accepted.map(|(it, _)| (&it.lease.id, &it.action)));
+            }
+            (Command::Write(write), Outcome::Written(Ok(_))) => {
+                settled.extend(write.effects.iter().filter_map(|effect| match effect {
+                    Effect::Settle(it) => Some((&it.id, &it.action)),
+                    _ => None,
+                }));
+            }
+            _ => {}
+        }
+        for (id, action) in settled {
+            if let (Some(at), SettleAction::Complete { .. }) = (self.steps.find(id), action) {
+                self.steps.0[at].seen.set_state(Completed);
+            }
+        }
     }
 
     fn read_all(&mut self, action: Option<&(Action, Vec<usize>)>) {
