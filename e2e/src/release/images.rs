@@ -18,6 +18,8 @@ const COMPANION_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
 const ARCHIVE: &str = "image.tar";
+/// A member with bugs that tasks of certain kinds trigger.
+pub const FAULTY_NODE: &str = "taskstore-faulty";
 
 /// An image archive and the name under which pods find it.
 #[derive(Clone, Debug)]
@@ -65,6 +67,19 @@ pub async fn packed(build: Build) -> Result<Product> {
 pub async fn next_version() -> Result<Image> {
     let binary = cargo::compile(&[NEXT_NODE, RELAY]).await?.join(NEXT_NODE);
     pack(NODE, &binary).await
+}
+
+pub async fn faulty() -> Result<Image> {
+    let built = cargo::compile(&[FAULTY_NODE, RELAY]).await?;
+    pack(NODE, &built.join(FAULTY_NODE)).await
+}
+
+/// An image with another version's static binary, and this version's relay.
+pub async fn of_member(binary: &Path) -> Result<Image> {
+    let (built, dir) = (cargo::compile(&[RELAY]).await?, tempfile::tempdir()?);
+    fs::copy(binary, dir.path().join(NODE))?;
+    fs::copy(built.join(RELAY), dir.path().join(RELAY))?;
+    pack(NODE, &dir.path().join(NODE)).await
 }
 
 /// An image that holds `binary` under `name`.

@@ -19,6 +19,7 @@ pub fn all() -> Vec<TestCase> {
         // The longest tests mostly wait, so they start first and the others run alongside them.
         Product LocalCluster "same-manifest-recovers" => backup::gitops::same_manifest_recovers;
         Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
+        Product LocalCluster "divergence-reported" => recovery::divergence::planted;
         Product LocalCluster "namespace-of-a-team" => namespaces::team::cluster_wide;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
         Product LocalCluster "namespace-lost-and-restored" => backup::restore::namespace_lost;
@@ -65,6 +66,8 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "leader-killed" => failover::pods::leader_killed;
         Product LocalCluster "volume-damaged-member-replaced" => failover::replace::volume_damaged;
         Product LocalCluster "quorum-loss-two-survivors" => recovery::survivors::two_of_five;
+        Product LocalCluster "replay-crashes-and-stop-before" => recovery::replay_crashes::stop_before;
+        Product LocalCluster "replay-crashes-and-more-memory" => recovery::replay_crashes::more_memory;
         Product LocalCluster "in-place-restore" => backup::in_place::point_in_time;
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
@@ -125,6 +128,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalNodes "operator-upgraded-and-removed" => operator::resilience::upgraded_and_removed;
 
         Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
+        Product Endurance "upgrade-raises-no-divergence" => recovery::divergence::none_in_an_upgrade;
         Product Endurance "assigned-user-ids" => security::assigned_ids::operator_and_store;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;

@@ -7,7 +7,8 @@ use crate::cluster::install;
 use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
 use crate::progress::say;
-use anyhow::{Context, Result, bail};
+use crate::release::images::FAULTY_NODE;
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use futures::{FutureExt, StreamExt};
 use std::path::PathBuf;
@@ -86,7 +87,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
         .any(|entry| entry.subject != Subject::Harness)
     {
         // Build first, so that it does not count against any test's timeout.
-        cargo::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
+        cargo::compile(&[NODE, NEXT_NODE, FAULTY_NODE, OPERATOR, PLUGIN]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
         }
@@ -239,6 +240,7 @@ impl Run<'_> {
             Ok(outcome) => outcome,
             Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),
         };
+        let outcome = outcome.and(check_no_divergence(cluster, &namespace).await);
         if outcome.is_err() {
             print_diagnostics(cluster, &namespace).await;
         }
@@ -276,6 +278,21 @@ impl Run<'_> {
         self.deleting.lock().expect("nobody panics").clear();
         Ok(())
     }
+}
+
+/// Fails if a store that the test leaves behind has diverged. Some tests leave no API server or no CRDs to ask.
+async fn check_no_divergence(cluster: &Cluster, namespace: &str) -> Result<()> {
+    let get = [
+        "get",
+        "taskstoreclusters",
+        "--namespace",
+        namespace,
+        "--request-timeout=10s",
+    ];
+    let found = [&get[..], &["-o=jsonpath={.items[*].status.divergence}"]].concat();
+    let found = cluster.kubectl(&found).await.unwrap_or_default();
+    ensure!(found.trim().is_empty(), "members have diverged: {found}");
+    Ok(())
 }
 
 /// Prints diagnostics after a failed test, on a best-effort basis.

@@ -1,9 +1,11 @@
 //! Fixtures for most tests: a small cluster, optionally under load.
 
 use super::load::Load;
-use crate::cluster::store::Store;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::release::images::Image;
 use crate::tests::TestContext;
 use anyhow::Result;
+use taskstore_api::{TaskStoreClient, v1};
 
 /// Returns the YAML of a cluster so small that many fit on one machine.
 pub fn small(name: &str, replicas: u32) -> String {
@@ -34,4 +36,30 @@ pub async fn loaded(test: &TestContext, replicas: u32) -> Result<(Store, Load)> 
     let load = Load::start(&store, "load").await?;
     load.await_creates(100).await?;
     Ok((store, load))
+}
+
+/// Creates a cluster with this image, and waits until it is Ready.
+pub async fn with_image(test: &TestContext, image: &Image, replicas: u32) -> Result<Store> {
+    test.cluster.load(&image.archive).await?;
+    let store = test.store("store").await?;
+    let cluster = small(&store.name, replicas) + &format!("  image: {}\n", image.reference);
+    test.apply(&cluster).await?;
+    store
+        .healed(i32::try_from(replicas)?, READY_TIMEOUT)
+        .await?;
+    Ok(store)
+}
+
+/// Creates a task of a kind that triggers a bug in `images::faulty`.
+pub async fn plant(client: &TaskStoreClient, kind: &str) -> Result<()> {
+    let request = v1::CreateRequest {
+        namespace: "planted".into(),
+        queue: "planted".into(),
+        task: Some(v1::NewTask {
+            kind: kind.into(),
+            ..Default::default()
+        }),
+    };
+    client.create(request).await?;
+    Ok(())
 }
