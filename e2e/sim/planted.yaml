@@ -172,8 +172,8 @@
   seed: 13
   edits:
     - file: node/state/src/data/unique_keys.rs
-      find: unique.running || !is_running
-      replace: unique.running && !BUG || !is_running
+      find: let running = unique.running.then(
+      replace: let running = (unique.running && !BUG).then(
 
 - name: parts-deleted-before-manifest
   violates: WholeBackups

@@ -15,6 +15,7 @@ mod admin;
 mod bucket;
 mod checks;
 mod disk;
+mod drift;
 mod faults;
 mod kubernetes;
 mod large_store;

@@ -14,7 +14,7 @@ use sim_os::{Command, Machine, Process};
 use crate::checks::history::History;
 use crate::checks::{self, Invariant, Violation};
 use crate::timeline::{self, Milestone};
-use crate::{large_store, lock, scenario, sick_member};
+use crate::{drift, large_store, lock, scenario, sick_member};
 
 /// A run is stuck if simulated time stands still for this much CPU time, or for this much real time without any.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
@@ -56,12 +56,19 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
         let violation = Some(Invariant::NoCrash.broken(panic.to_string()));
         finish(violation, seconds_passed())
     }));
+    storage::faults::plant(|_state, entry| {
+        // Its dependency must stay out of the release binaries, which share this crate's features.
+        #[cfg(feature = "simulation")]
+        checks::reload::sample(_state);
+        drift::apply(entry);
+    });
     sim_os::boot(seed, || {
         let main = move || async move {
             tokio::task::spawn_local(record_digests());
             let result = match seed % 8 {
                 0 => large_store::run().await,
                 4 => sick_member::run(seed / 8).await,
+                _ if seed % 32 == 30 => drift::run(seed / 32).await,
                 _ => scenario::run().await,
             };
             match result {

@@ -17,8 +17,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::checks::history::Entry;
 use crate::checks::quorum;
-use crate::lock;
 use crate::run::{fail, history};
+use crate::{drift, lock};
 
 /// The product's log lines in a timeline: the last ones before the violation.
 const LOG_LINES: usize = 30;
@@ -59,6 +59,7 @@ pub enum Milestone {
     ResultSpared,
     GroupThrottled,
     GroupPaused,
+    DeadLetterCompleted,
     TransactionBlocked,
     StaleHolderFenced,
     WatchCompacted,
@@ -191,7 +192,9 @@ fn applied(event: &Event<'_>, process: Process) {
         applied_by.insert(process.name().to_string(), revision);
     }
     let agreed = history().applied((incarnation as u16, index as u64), entry, sim_os::now());
-    agreed.unwrap_or_else(|violation| fail(violation));
+    if !drift::is_planted() {
+        agreed.unwrap_or_else(|violation| fail(violation));
+    }
 }
 
 fn voters(event: &Event<'_>) {

@@ -9,6 +9,8 @@ mod locks;
 mod ownership;
 pub mod quorum;
 mod records;
+#[cfg(feature = "simulation")]
+pub mod reload;
 pub mod restorable;
 #[cfg(test)]
 mod tests;
@@ -49,6 +51,8 @@ pub enum Invariant {
     UniqueTasks,
     #[display("all copies of a store have the same state at the same log index")]
     Agreement,
+    #[display("status reports members that differ within five minutes, and no others")]
+    Divergence,
     #[display("a term has at most one leader")]
     SingleLeader,
     #[display("a leader changes the membership only after it has committed an entry of its term")]

@@ -25,7 +25,7 @@ pub use self::operator::CERTIFICATE_LIFETIME;
 use self::server::Server;
 use crate::bucket::{self, Objects};
 use crate::disk::{Speed, Volume};
-use crate::pick;
+use crate::{drift, pick};
 
 /// Each has a namespace of its name, and its own nodes.
 pub const SITES: [&str; 2] = ["east", "west"];
@@ -180,6 +180,7 @@ impl Kubernetes {
         });
         kubernetes.register_nodes();
         tokio::task::spawn_local(kubernetes.clone().run());
+        tokio::task::spawn_local(drift::forbid_false_alarms(kubernetes.clone()));
         for site in SITES {
             tokio::task::spawn_local(operator::keep_running(kubernetes.clone(), site));
         }

@@ -10,6 +10,7 @@ use taskstore_api::{CallError, Steps};
 
 use super::Client;
 use crate::checks::Invariant;
+use crate::pick;
 use crate::run::fail;
 use crate::timeline::{Milestone, reach};
 
@@ -25,6 +26,8 @@ const CLEANUP: &str = "unlock";
 /// Per workflow. The period outlasts the run, so a failed step or two exhaust it.
 const STARTS_MAX: u32 = 7;
 const PERIOD: Duration = Duration::from_secs(86_400);
+/// Longer than a lease.
+const LATE_BY: Duration = Duration::from_secs(3);
 const ROUNDS: usize = 6;
 const CLAIMS_PER_ROUND: usize = 2;
 
@@ -33,7 +36,8 @@ impl Client {
         let rules = Some(v1::QueueRules {
             group_starts_max: 2 * STARTS_MAX,
             group_starts_per_ms: PERIOD.as_millis() as u64,
-            keep_payloads: true,
+            crashes_max: pick(&[0, 1, 1, 2]),
+            keep_payloads: pick(&[true, true, false]),
             keep_ms: limits::FINISHED_AGE_MS_MIN,
             ..Default::default()
         });
@@ -154,9 +158,30 @@ impl Client {
                 };
                 self.client.call(release).await.map(drop)
             }
+            Some(lease) if fastrand::u8(..5) == 0 => self.complete_late(lease).await,
             Some(lease) => self.settle_somehow(lease).await,
             None => Ok(()),
         }
+    }
+
+    /// The expiration of the lease may have dead-lettered the step meanwhile.
+    async fn complete_late(&self, lease: v1::Lease) -> Result<(), CallError> {
+        tokio::time::sleep(LATE_BY).await;
+        let get = v1::GetRequest {
+            namespace: self.namespace.into(),
+            id: lease.id.clone(),
+            ..Default::default()
+        };
+        let step = self.client.call(get).await?;
+        let complete = v1::CompleteRequest {
+            lease: Some(lease),
+            ..Default::default()
+        };
+        self.client.complete(complete).await?;
+        if step.state() == TaskState::Discarded {
+            reach(Milestone::DeadLetterCompleted);
+        }
+        Ok(())
     }
 
     async fn limit_group(&self, group: &str, starts_max: u32) -> Result<(), CallError> {
