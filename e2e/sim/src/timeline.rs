@@ -57,6 +57,8 @@ pub enum Milestone {
     GrownByReplacement,
     WorkflowResumed,
     ResultSpared,
+    StoppedStepSpared,
+    WorkflowCancelledByFilter,
     GroupThrottled,
     GroupPaused,
     DeadLetterCompleted,

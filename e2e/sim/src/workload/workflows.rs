@@ -1,5 +1,5 @@
-//! Workflows with a cleanup step and a fan-out, whose steps fail, expire, lose their workers and meet bulk actions. Each
-//! is a group with its own rate limit, which gets paused.
+//! Workflows with a cleanup step and a fan-out, whose steps fail, expire, lose their workers and meet retention, purges
+//! and cancels by filter. Each is a group with its own rate limit, which gets paused.
 //!
 //! A check looks at one consistent read of a workflow, or at calls in one incarnation, so it also holds after a restore.
 
@@ -38,7 +38,7 @@ impl Client {
             group_starts_per_ms: PERIOD.as_millis() as u64,
             crashes_max: pick(&[0, 1, 1, 2]),
             keep_payloads: pick(&[true, true, false]),
-            keep_ms: limits::FINISHED_AGE_MS_MIN,
+            keep_ms: pick(&[1_000, limits::FINISHED_AGE_MS_MIN]),
             ..Default::default()
         });
         let (namespace, queue) = (self.namespace.into(), QUEUE.into());
@@ -98,10 +98,12 @@ impl Client {
                 let _ = self.work_on_a_step().await;
             }
             if fastrand::u8(..4) == 0 {
-                self.act_on_steps(Action::Delete, TaskState::Completed)
-                    .await?;
+                self.purge_finished_steps().await?;
             }
-            let workflow = read().await?;
+            let workflow = match read().await {
+                Ok(workflow) => workflow,
+                Err(error) => return self.check_is_over(name, error, &is_intact).await,
+            };
             check(&workflow);
             let starts: u32 = workflow
                 .steps
@@ -113,8 +115,12 @@ impl Client {
             }
             match workflow.state() {
                 TaskState::Discarded if !is_retried => {
-                    act(Action::Cancel).await?;
-                    self.act_on_steps(Action::Run, TaskState::Discarded).await?;
+                    match fastrand::bool() {
+                        true => _ = act(Action::Cancel).await?,
+                        false => self.cancel_by_filter(name).await?,
+                    }
+                    self.act_on_steps(Action::Run, &[TaskState::Discarded], "")
+                        .await?;
                     if read().await?.state() == TaskState::Running && is_intact() {
                         broken("a redrive has undone a cancel", &workflow);
                     }
@@ -144,7 +150,66 @@ impl Client {
                 broken("a paused group has started a task", &read().await?);
             }
         }
+        // A purge of one tenant's finished tasks must leave the running workflow whole.
+        self.act_on_steps(Action::Delete, &[TaskState::Completed], name)
+            .await?;
+        check(&read().await?);
         act(Action::Delete).await.map(drop)
+    }
+
+    /// The nightly job of a user, across all workflows.
+    async fn purge_finished_steps(&self) -> Result<(), CallError> {
+        for (state, milestone) in [
+            (TaskState::Completed, Milestone::ResultSpared),
+            (TaskState::Cancelled, Milestone::StoppedStepSpared),
+        ] {
+            if self
+                .act_on_steps(Action::Delete, &[state], "")
+                .await?
+                .spared
+                > 0
+            {
+                reach(milestone);
+            }
+        }
+        Ok(())
+    }
+
+    /// The filter takes every state, because other clients may redrive the dead letters meanwhile.
+    async fn cancel_by_filter(&self, name: &str) -> Result<(), CallError> {
+        loop {
+            let cancelled = self.act_on_steps(Action::Cancel, &[], name).await?;
+            if !cancelled.more {
+                reach(Milestone::WorkflowCancelledByFilter);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Housekeeping may take a workflow's id only once none of its steps can run any more.
+    async fn check_is_over(
+        &self,
+        name: &str,
+        error: CallError,
+        is_intact: impl Fn() -> bool,
+    ) -> Result<(), CallError> {
+        if error.reason() != "TASK_NOT_FOUND" {
+            return Err(error);
+        }
+        let list = v1::ListRequest {
+            namespace: self.namespace.into(),
+            queue: QUEUE.into(),
+            group: name.into(),
+            ..Default::default()
+        };
+        let steps = self.client.call(list).await?.tasks;
+        let is_live = |it: &v1::Task| it.finished_ms == 0 || it.state() == TaskState::Discarded;
+        if steps.iter().any(is_live) && is_intact() {
+            fail(
+                Invariant::Workflows.broken(format!("a live workflow has lost its id: {steps:?}")),
+            );
+        }
+        Ok(())
     }
 
     async fn work_on_a_step(&self) -> Result<(), CallError> {
@@ -201,10 +266,17 @@ impl Client {
             .map(drop)
     }
 
-    async fn act_on_steps(&self, action: Action, state: TaskState) -> Result<(), CallError> {
+    /// An empty `group` or `states` matches every step.
+    async fn act_on_steps(
+        &self,
+        action: Action,
+        states: &[TaskState],
+        group: &str,
+    ) -> Result<v1::ActResponse, CallError> {
         let filter = Some(v1::Filter {
             queue: QUEUE.into(),
-            states: vec![state.into()],
+            states: states.iter().map(|it| (*it).into()).collect(),
+            group: group.into(),
             ..Default::default()
         });
         let act = v1::ActRequest {
@@ -213,10 +285,7 @@ impl Client {
             action: action.into(),
             ..Default::default()
         };
-        if self.client.act(act).await?.spared > 0 {
-            reach(Milestone::ResultSpared);
-        }
-        Ok(())
+        self.client.act(act).await
     }
 }
 
