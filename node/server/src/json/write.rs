@@ -179,7 +179,7 @@ mod tests {
         };
         assert_eq!(
             to_json("SettleResponse", released.encode_to_vec()),
-            json!({"revision": "7"})
+            json!({"revision": "7", "workflow_continues": false})
         );
         let fail = v1::FailRequest {
             lease: Some(v1::Lease {

@@ -129,7 +129,10 @@ async fn claims_settles_and_reads_have_their_json() {
         .await;
     assert_eq!(
         (status, body),
-        (200, json!({"state": "COMPLETED", "revision": "12"}))
+        (
+            200,
+            json!({"state": "COMPLETED", "revision": "12", "workflow_continues": false})
+        )
     );
     let lease = Lease {
         namespace: name("n"),
@@ -155,7 +158,7 @@ async fn claims_settles_and_reads_have_their_json() {
     let (_, body) = port.post("/v1/namespaces/n/tasks:settle", settles).await;
     assert_eq!(
         body["results"][1],
-        json!({"settled": {"state": "COMPLETED", "revision": "12"}})
+        json!({"settled": {"state": "COMPLETED", "revision": "12", "workflow_continues": false}})
     );
     let fail = SettleAction::Fail {
         error: "e".into(),
@@ -314,7 +317,7 @@ async fn a_long_failure_message_is_truncated() {
 #[tokio::test]
 async fn retry_cancel_and_delete_take_one_task_or_many() {
     let port = Port::succeeding();
-    let available = json!({"state": "AVAILABLE", "revision": "13"});
+    let available = json!({"state": "AVAILABLE", "revision": "13", "workflow_continues": false});
     let of = |ids: &[&str], action: Action| {
         let ids = ids.iter().map(|id| TaskId::parse(id).unwrap()).collect();
         let (namespace, target) = (name("n"), Target::Ids(ids));
@@ -346,7 +349,7 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
     let (_, body) = port.post(path, all).await;
     assert_eq!(
         body,
-        json!({"results": [], "tasks": 12_000, "more": false, "spared": 0})
+        json!({"results": [], "tasks": 12_000, "more": false, "spared": 0, "needed": 0})
     );
     let Some(Request::Write(Command::Act(act))) = port.seen() else {
         panic!()

@@ -1040,7 +1040,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     };
 
     // The deadline leaves time for one entry at most, and one entry cannot delete all tasks.
-    let deadline = Instant::now() + crate::leader::writes::ACT_MARGIN;
+    let deadline = Instant::now() + crate::bulk::ACT_MARGIN;
     let response = member
         .application
         .serve(delete.clone(), Origin::Client, deadline)
