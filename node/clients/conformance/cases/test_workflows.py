@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from harness import grpc
 from harness.driver import Driver, as_json
-from harness.faults import lose_response, reject
+from harness.faults import edit, lose_response, reject
 from harness.proxy import Proxy
 from harness.store import Store
 from harness.wait import until
@@ -112,6 +113,13 @@ def test_workflows_are_listed_by_status(driver: Driver, store: Store) -> None:
         [listed] = driver.call("workflows", status=status)
         assert (listed["id"], listed["status"], listed["failing_step"]) == (status, status, failing)
         assert driver.call("workflow_status", id=status) == [status, failing, failing and "declined"]
+
+
+def test_status_filter_that_an_older_store_ignores_is_an_error(driver: Driver, proxy: Proxy) -> None:
+    without_status = edit(lambda _: None, (1, grpc.encode((1, "order-7"))))
+    # Over HTTP, such a store rejects the unknown parameter.
+    proxy.inject("list_workflows", without_status if driver.client == "rust" else reject("INVALID_FIELD"))
+    assert driver.error("workflows", status="STUCK")["reason"] in {"FEATURE_NOT_ACTIVE", "INVALID_FIELD"}
 
 
 def test_retry_resumes_every_branch_without_repeating_the_cleanup(driver: Driver) -> None:

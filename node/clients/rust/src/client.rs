@@ -24,7 +24,7 @@ use crate::transport::leader::LeaderConnection;
 use crate::transport::slots::{Lanes, Slot, is_pending};
 use crate::transport::token::TokenFile;
 use crate::v1;
-use crate::workflow::warn_if_workflow_continues;
+use crate::workflow::{check_status_filter, warn_if_workflow_continues};
 
 /// Default deadline of a call, including retries. Its `wait_ms` is added.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(30);
@@ -245,6 +245,7 @@ impl TaskStoreClient {
             let (response, is_cut_short) = self.retry(&mut request, &wait).await?;
             if !is_cut_short {
                 warn_if_workflow_continues(&request, &response);
+                check_status_filter(&request, &response)?;
                 return Ok(response);
             }
             if !is_pending(&response) {

@@ -166,6 +166,23 @@ pub(crate) fn warn_if_workflow_continues(request: &dyn Any, response: &dyn Any) 
     }
 }
 
+/// Over gRPC, an older store ignores a filter by status. Its caller would then act on every workflow.
+pub(crate) fn check_status_filter(request: &dyn Any, response: &dyn Any) -> Result<(), CallError> {
+    if let Some(v1::ListWorkflowsRequest { statuses, .. }) = request.downcast_ref()
+        && let Some(v1::ListWorkflowsResponse { workflows, .. }) = response.downcast_ref()
+        && !statuses.is_empty()
+        && workflows.iter().any(|it| !statuses.contains(&it.status))
+    {
+        let message = "listing workflows by status requires feature level 10".to_owned();
+        return Err(CallError::local(
+            Code::Unimplemented,
+            "FEATURE_NOT_ACTIVE",
+            message,
+        ));
+    }
+    Ok(())
+}
+
 impl TaskStoreClient {
     /// Creates up to 1,000 steps atomically, and returns the id of the last one. The workflow stops at a step that is
     /// dead-lettered or cancelled, until that step is retried.
