@@ -89,7 +89,7 @@ impl PayloadSource for Payloads {
 /// Each state adds a kind of row or a task phase at its feature level.
 pub static STATES: LazyLock<Vec<(State, Payloads)>> = LazyLock::new(|| {
     let mut states = Vec::new();
-    for (level, log) in [(Level::FIRST, FIRST_LOG), (Level::LATEST, LATEST_LOG)] {
+    for (level, log) in [(Level::FIRST, FIRST_LOG), (Level::FROZEN, LATEST_LOG)] {
         let mut kinds = HashSet::new();
         for entries in Vec::from_iter((1..).zip(encoded_entries(log))).chunks(ENTRIES_PER_STATE) {
             let (state, payloads) = replay(level, entries);
