@@ -152,10 +152,6 @@ async fn list(
     let listed = loop {
         request.page_size = (limit - workflows.len() as u32).min(limits::PAGE_SIZE_MAX as u32);
         let mut page = store.client.list_workflows(request.clone()).await?;
-        // An older store ignores the filter.
-        if !request.statuses.is_empty() && page.workflows.iter().any(|it| it.status == 0) {
-            bail!("the store is too old for --status; upgrade it first");
-        }
         workflows.append(&mut page.workflows);
         if page.next_page_token.is_empty() || workflows.len() == limit as usize {
             break v1::ListWorkflowsResponse { workflows, ..page };
