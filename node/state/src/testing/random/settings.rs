@@ -42,6 +42,8 @@ impl Draw<'_> {
             0 => 0,
             usual => self.or_extreme(usual, &[0, 1, max]),
         };
+        // A group with a high limit records its starts coarsely, which the exact model does not know.
+        let highest_rate = if self.has(Extremes) { 40 } else { 3 };
         v1::QueueRules {
             attempts_max: count(Backoff, &[0, 1, 3], 1_000),
             crashes_max: count(Crashes, &[0, 1, 1, 1, 2], 1_000),
@@ -56,7 +58,7 @@ impl Draw<'_> {
             ordered: self.option(Fifo, &[true, true, false]),
             max_length: number(LengthLimits, &[0, 2, 4, 8], u64::MAX),
             max_bytes: number(LengthLimits, &[0, 0, 2, 7], u64::MAX),
-            group_starts_max: count(GroupRateLimits, &[0, 1, 2, 40], 1_000_000),
+            group_starts_max: count(GroupRateLimits, &[0, 1, 2, highest_rate], 1_000_000),
             group_starts_per_ms: number(GroupRateLimits, &[1_000, 4_000, 40_000], DAY_MS),
             keep_payloads: self.option(KeptPayloads, &[true, true, true, false]),
         }
