@@ -121,8 +121,11 @@ impl Checker {
                 Target::Found(..) => unreachable!("these runs have no searches"),
                 Target::Filter(filter) => {
                     let mut states = filter.selection.states.iter();
-                    step.queue == filter.queue
-                        && states.any(|it| v1::TaskState::from(*it) == step.seen.state())
+                    // A timer that was deferred may finish the step in the same entry.
+                    let may_match =
+                        !step.is_finished() && !matches!(act.action, Action::Run | Action::Cancel);
+                    let has_state = states.any(|it| v1::TaskState::from(*it) == step.seen.state());
+                    step.queue == filter.queue && (has_state || may_match)
                 }
             }
         };
