@@ -66,7 +66,7 @@ class GroupPauses:
             return run
 
     def finish(self, run: Execution) -> None:
-        """Record that an attempt has been settled or given up."""
+        """Record that an attempt has been settled or abandoned."""
         with self._lock:
             self._runs.pop(run.ended, None)
             if pause := self._pauses.get(run.ended):
