@@ -6,7 +6,7 @@ export TASKSTORE
 shift
 cd "$(dirname "$0")/.."
 
-compare() { cargo bench-redis "$@" --binary "$TASKSTORE"; }
+compare() { cargo xtask bench-redis "$@" --binary "$TASKSTORE"; }
 scenario() { "$TASKSTORE" bench --scenarios "$@"; }
 
 run() {

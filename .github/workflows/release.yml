@@ -20,7 +20,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: cargo build --locked --release --bin taskstore --bin kubectl-taskstore
+      - run: cargo build --locked --release --package taskstore-node --package taskstore-operator --bin taskstore --bin kubectl-taskstore
       - name: Complete a task
         run: |
           PATH=$PWD/target/release:$PATH
@@ -61,13 +61,13 @@ jobs:
           name: macos
           path: target/macos
       - if: github.event_name != 'push'
-        run: cargo artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --macos target/macos
+        run: cargo xtask artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --macos target/macos
       - if: github.event_name == 'push'
         run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
         env:
           GH_TOKEN: ${{ github.token }}
       - if: github.event_name == 'push'
-        run: cargo artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --macos target/macos --push --sign --tag "$GITHUB_REF_NAME"
+        run: cargo xtask artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --macos target/macos --push --sign --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v6
         with:
           name: release

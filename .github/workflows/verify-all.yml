@@ -53,4 +53,4 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: cargo advisories
+      - run: cargo xtask advisories

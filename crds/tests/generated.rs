@@ -13,7 +13,7 @@ fn committed_crds_are_up_to_date() {
         let committed = std::fs::read_to_string(chart.join(definition.file)).unwrap();
         assert!(
             committed == definition.yaml(),
-            "{} is out of date: cargo run -p taskstore-crds --bin crdgen",
+            "{} is out of date: cargo xtask generate",
             definition.file
         );
     }
@@ -24,7 +24,7 @@ fn reference_page_is_up_to_date() {
     let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/crds.md");
     assert!(
         std::fs::read_to_string(page).unwrap() == crds::reference::markdown(),
-        "docs/crds.md is out of date: cargo run -p taskstore-crds --bin crdgen"
+        "docs/crds.md is out of date: cargo xtask generate"
     );
 }
 

@@ -1,18 +1,20 @@
-//! The harness CLI behind `cargo cluster`, `cargo e2e`, `cargo verify` and the other aliases.
+//! `cargo xtask`: the development harness. `cargo cluster`, `cargo e2e` and `cargo verify` are short for its commands.
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use e2e::build::baseline;
+use e2e::build::tasks::{self, Forwarded};
 use e2e::checks::{advisories, cgroup_v2, operator, ui, verify};
 use e2e::cluster::{Cluster, install, local};
+use e2e::process::succeeded;
 use e2e::progress::say;
-use e2e::release::{artifacts, manifest, pgo};
+use e2e::release::{artifacts, pgo};
 use e2e::{demo, tests};
 use std::process::ExitCode;
 
 #[derive(Parser)]
 #[command(
-    name = "taskstore-e2e",
+    bin_name = "cargo xtask",
     about = "Development harness: local Kubernetes, demo, e2e tests, checks and releases"
 )]
 struct Arguments {
@@ -47,8 +49,14 @@ enum Command {
     Operator(operator::Selection),
     /// Build and push both images, and print the install command
     Images(artifacts::Images),
-    /// Regenerate `charts/install.yaml` from both charts
-    Manifest,
+    /// Regenerate the protocol's types, the CRDs, `charts/install.yaml` and the reference pages
+    Generate,
+    /// Compare the speed of TaskStore and Redis
+    BenchRedis(Forwarded),
+    /// Run libFuzzer on the parsers and on the state machine's commands
+    Fuzz(Forwarded),
+    /// Run `cargo sim` with an optimized build, for long searches
+    Sim(Forwarded),
     /// Build only the release's `taskstore`, with profile-guided optimisation, and print its path
     Pgo,
     /// Regenerate the README's screenshot of the web UI
@@ -115,7 +123,10 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator::main(&selection).await?,
         Command::Images(settings) => artifacts::push(&settings).await?,
-        Command::Manifest => manifest::write().await?,
+        Command::Generate => tasks::generate().await?,
+        Command::BenchRedis(rest) => succeeded(tasks::bench_redis().args(rest.arguments)).await?,
+        Command::Fuzz(rest) => succeeded(tasks::fuzz().args(rest.arguments)).await?,
+        Command::Sim(rest) => succeeded(tasks::optimized_sim().args(rest.arguments)).await?,
         Command::Pgo => println!("{}", pgo::taskstore().await?.display()),
         Command::E2e(selection) => return tests::main(&selection).await,
         Command::Screenshot => ui::screenshot().await?,

@@ -32,12 +32,10 @@ pub fn search_path() -> OsString {
     std::env::join_paths(dirs).expect("PATH entries contain no separator")
 }
 
-/// Returns the time since this process started, or since `taskstore-start` did if that is the parent. It includes
-/// compile time, because `cargo run` execs the binary.
+/// Returns the time since this process started. It includes compile time, because `cargo run` execs the binary.
 pub fn age() -> Result<Duration> {
-    let first = std::env::var("TASKSTORE_STARTED_BY").unwrap_or_else(|_| "self".to_owned());
     let (own, machine) = (
-        std::fs::read_to_string(format!("/proc/{first}/stat"))?,
+        std::fs::read_to_string("/proc/self/stat")?,
         std::fs::read_to_string("/proc/uptime")?,
     );
     // The second field is the binary's name in brackets. The 22nd is its start, in ticks since the machine's boot.

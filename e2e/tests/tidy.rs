@@ -298,7 +298,7 @@ fn one_crate_enables_every_feature_of_every_library() {
         );
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(tree.split(' ')).current_dir(root());
-        let output = cargo.env("RUSTFLAGS", "--cfg=tokio_unstable").output();
+        let output = cargo.output();
         let output = String::from_utf8(output.expect("cargo runs").stdout).expect("text");
         let lines = output.lines().map(|line| line.trim_end_matches(" (*)"));
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with("taskstore-"));
@@ -310,26 +310,4 @@ fn one_crate_enables_every_feature_of_every_library() {
     );
     assert!(all.len() > 100, "{all:?}");
     assert_eq!(&all - &own, BTreeSet::new(), "add these to e2e/features");
-}
-
-/// Without an entry, the `quick` profile compiles a crate slowly and without debug assertions.
-#[test]
-fn every_crate_has_a_quick_profile_entry() {
-    let read = |path: PathBuf| fs::read_to_string(path).expect("a manifest");
-    let workspace = read(root().join("Cargo.toml"));
-    let members = workspace
-        .lines()
-        .find_map(|line| line.strip_prefix("members = ["));
-    let members = members
-        .expect("the workspace has members")
-        .trim_end_matches(']');
-    for member in members.split(", ") {
-        let manifest = read(root().join(member.trim_matches('"')).join("Cargo.toml"));
-        let name = manifest
-            .lines()
-            .find_map(|line| line.strip_prefix("name = "));
-        let name = name.expect("a crate has a name").trim_matches('"');
-        let entry = format!("\n{name} = {{ opt-level = 0");
-        assert!(workspace.contains(&entry), "{name} has none");
-    }
 }

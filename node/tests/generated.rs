@@ -1,4 +1,4 @@
-//! Checks that `docs/cli.md` matches the CLI's help text. `cargo cli-docs` regenerates it.
+//! Checks that `docs/cli.md` matches the CLI's help text. `cargo xtask generate` regenerates it.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use taskstore::cli::Cli;
 const INTRO: &str = "\
 # CLI reference
 
-<!-- Generated from the help text by `cargo cli-docs`. Do not edit. -->
+<!-- Generated from the help text by `cargo xtask generate`. Do not edit. -->
 
 `taskstore COMMAND --help` prints the same information. `get` and `show` are interchangeable. `-n`, `--json` and the
 connection options may also come before the command. Values have these forms:
@@ -39,7 +39,7 @@ fn cli_reference_is_up_to_date() {
     let committed = fs::read_to_string(&path).unwrap();
     assert!(
         committed == page,
-        "docs/cli.md is out of date: run `cargo cli-docs`"
+        "docs/cli.md is out of date: run `cargo xtask generate`"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Writes the CRDs and their reference page: `cargo run -p taskstore-crds --bin crdgen`.
+//! Writes the CRDs and their reference page: `cargo xtask generate`.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `cargo bench-redis`: compares TaskStore with Redis and two replicas, in alternating runs on this machine.
+//! `cargo xtask bench-redis`: compares TaskStore with Redis and two replicas, in alternating runs on this machine.
 //!
 //! Both replicate each write to a quorum before they respond. Each client creates, claims and completes one task at a
 //! time on its own connection. Only the ratio is meaningful, because both results depend on the machine.
@@ -23,7 +23,7 @@ use self::servers::Transport;
 
 /// Compare TaskStore's throughput with that of Redis with two replicas.
 #[derive(Parser, Debug)]
-#[command(bin_name = "cargo bench-redis")]
+#[command(bin_name = "cargo xtask bench-redis")]
 struct Options {
     /// Numbers of concurrent clients, each measured separately.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
@@ -94,7 +94,7 @@ async fn main() -> Result<()> {
             .context("redis-server is required; on Debian, run `apt-get install redis-server`")?;
     }
     let binaries = match options.binary.is_empty() {
-        true => vec![build::taskstore(build::IMAGE).await?],
+        true => vec![build::as_in_image("taskstore").await?],
         false => options.binary.clone(),
     };
     if let Some(Suite::Records(suite)) = &options.suite {

@@ -1,4 +1,4 @@
-//! `cargo bench-redis --rbac`: measures the cost of authorization, in alternating runs with and without it.
+//! `cargo xtask bench-redis --rbac`: measures the cost of authorization, in alternating runs with and without it.
 
 use super::{Options, Run, taskstore};
 use anyhow::Result;

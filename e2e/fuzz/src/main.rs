@@ -1,13 +1,21 @@
-//! `cargo fuzzer`. libFuzzer owns `main`, so the runner takes over in its initialization hook.
+//! `cargo xtask fuzz`. libFuzzer owns `main`, so the runner takes over in its initialization hook.
 
-#![no_main]
+#![cfg_attr(libfuzzer, no_main)]
 
-use std::sync::LazyLock;
+#[cfg(libfuzzer)]
+mod instrumented {
+    use std::sync::LazyLock;
 
-use taskstore_fuzz::{Target, runner};
+    use taskstore_fuzz::{Target, runner};
 
-static TARGET: LazyLock<&Target> = LazyLock::new(runner::target_or_exit);
+    static TARGET: LazyLock<&Target> = LazyLock::new(runner::target_or_exit);
 
-libfuzzer_sys::fuzz_target!(init: LazyLock::force(&TARGET), |input: &[u8]| {
-    TARGET.accepts(input);
-});
+    libfuzzer_sys::fuzz_target!(init: LazyLock::force(&TARGET), |input: &[u8]| {
+        TARGET.accepts(input);
+    });
+}
+
+#[cfg(not(libfuzzer))]
+fn main() -> Result<(), &'static str> {
+    Err("run the fuzzer with `cargo xtask fuzz`")
+}

@@ -83,7 +83,7 @@ fn fuzz(target: &Target, options: &Options) -> Result<String> {
     let end = log.rsplit("\n#").next().unwrap_or_default();
     let mut lines = end.lines();
     match lines.find_map(|line| line.split_once("Test unit written to ")) {
-        Some((_, input)) => bail!("{end}To replay it: {TARGET}={name} cargo fuzzer {input}"),
+        Some((_, input)) => bail!("{end}To replay it: {TARGET}={name} cargo xtask fuzz {input}"),
         None => bail!("{status}: see {}", log_path.display()),
     }
 }

@@ -77,10 +77,7 @@ struct Options {
 
 fn main() -> Result<ExitCode> {
     let options = Options::parse();
-    ensure!(
-        cfg!(feature = "simulation"),
-        "run the simulator with `cargo sim`"
-    );
+    ensure!(host::IS_SIMULATED, "run the simulator with `cargo sim`");
     let first = options.seed.unwrap_or_else(|| fastrand::u32(..).into());
     if options.child {
         run::run(first, options.verbose);

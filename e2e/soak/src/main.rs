@@ -100,7 +100,7 @@ async fn main() -> Result<ExitCode> {
     let binary = match &options.binary {
         Some(binary) => std::fs::canonicalize(binary)
             .with_context(|| format!("cannot find --binary {}", binary.display()))?,
-        None => build::binary("taskstore-soak-member", build::IMAGE).await?,
+        None => build::as_in_image("taskstore-soak-member").await?,
     };
     eprintln!("{rerun}");
     let journal = Journal::new();

@@ -1,13 +1,16 @@
-//! Builds this checkout's binaries with the aliases in `.cargo/config.toml`.
+//! Builds this checkout's binaries.
 
 use crate::build::architecture::Architecture;
 use crate::host;
 use crate::process::{output, program};
 use crate::progress::step;
 use anyhow::{Context, Result, ensure};
+use load::build::static_target;
 use serde::Deserialize;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use tokio::sync::Mutex;
 
 /// The member.
 pub const NODE: &str = "taskstore";
@@ -21,103 +24,127 @@ pub const PLUGIN: &str = "kubectl-taskstore";
 /// Tests enable these, so the binaries do too, and the member's crates are compiled once. They only add idle hooks.
 const TEST_FEATURES: &str =
     "--features=taskstore-backup/testing,taskstore-raft/testing,taskstore-service/testing";
+/// The same, by the names that `taskstore-node` has for these crates.
+const NODE_TEST_FEATURES: &str = "backup/testing,raft/testing,service/testing";
 
-/// A build profile, each with its own cargo alias.
-#[derive(Clone, Copy, Debug)]
+/// How a static binary is built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
-    /// For the demo.
-    Unoptimized,
-    /// For the tests.
-    Quick,
-    /// For images.
+    /// For the demo and the tests.
+    Dev,
+    /// For releases.
     Image,
 }
 
 impl Build {
-    /// The profile whose dependencies were already compiled for this process.
-    pub fn own() -> Build {
-        let harness = std::env::current_exe().unwrap_or_default();
-        match harness
-            .parent()
-            .is_some_and(|dir| dir.ends_with("unoptimized"))
-        {
-            true => Build::Unoptimized,
-            false => Build::Quick,
+    fn profile(self) -> &'static str {
+        match self {
+            Self::Dev => "dev",
+            Self::Image => "image",
+        }
+    }
+
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Dev => "debug",
+            Self::Image => "image",
         }
     }
 }
 
-/// Builds these binaries with the harness's own profile, and returns their directory.
+/// Builds these binaries as `cargo test` does, and returns their directory.
 pub async fn compile(names: &[&str]) -> Result<PathBuf> {
-    compile_as(Build::own(), names).await
+    let mut build = cargo(&["build", "--workspace", TEST_FEATURES]);
+    run(names, build.args(bins(names))).await?;
+    Ok(target_dir().await?.join(Build::Dev.directory()))
 }
 
-pub async fn compile_as(build: Build, names: &[&str]) -> Result<PathBuf> {
-    let named = names.iter().flat_map(|name| ["--bin", name]);
-    run(build, &format!("Compile {}", names.join(", ")), named).await
+/// Compiles an example, and returns its path.
+pub async fn example(name: &str) -> Result<PathBuf> {
+    let mut build = cargo(&["build", "--workspace", "--example", name]);
+    run(&[name], &mut build).await?;
+    let dir = target_dir().await?.join(Build::Dev.directory());
+    Ok(dir.join("examples").join(name))
 }
 
-/// Compiles for these architectures concurrently, and returns the directory of each.
+/// Builds static binaries for this machine, which run in an empty image. Returns their directory.
+pub async fn compile_static(build: Build, names: &[&str]) -> Result<PathBuf> {
+    let mut dirs = compile_for(build, names, &[Architecture::here()?]).await?;
+    dirs.pop().context("an architecture has a directory")
+}
+
+/// Builds static binaries for these architectures concurrently, and returns the directory of each.
 pub async fn compile_for(
     build: Build,
     names: &[&str],
     architectures: &[Architecture],
 ) -> Result<Vec<PathBuf>> {
-    let host = host_triple().await?;
     let here = Architecture::here()?;
-    let mut targets = Vec::new();
-    for architecture in architectures.iter().filter(|one| **one != here) {
+    if build == Build::Dev && here == Architecture::X86_64 && architectures == [here] {
+        return Ok(vec![link_statically(names).await?]);
+    }
+    let (host, target_dir) = (host_triple().await?, target_dir().await?);
+    let mut command = cargo(&["build", "--profile", build.profile()]);
+    let mut dirs = Vec::new();
+    for architecture in architectures {
         let target = host.replacen(here.rust, architecture.rust, 1);
-        let mut rustc = program("rustc", ["--print=target-libdir", "--target", &target]);
-        let library = output(&mut rustc).await?;
-        ensure!(
-            Path::new(library.trim()).is_dir(),
-            "Rust has no library for {target}: run `rustup target add {target}`, or skip it with --native-only"
-        );
-        let (package, linker) = (
-            format!("gcc-{}-linux-gnu", architecture.rust.replace('_', "-")),
-            format!("{}-linux-gnu-gcc", architecture.rust),
-        );
-        host::ensure_packages(&[(&package, &linker)]).await?;
-        targets.push(format!("--target={target}"));
-        targets.push(format!("--config=target.{target}.linker='{linker}'"));
+        command.args(static_target(&target));
+        if *architecture != here {
+            let linker = cross_linker(&target, architecture).await?;
+            command.arg(format!("--config=target.{target}.linker='{linker}'"));
+        }
+        dirs.push(target_dir.join(target).join(build.directory()));
     }
-    let named = names.iter().flat_map(|name| ["--bin", name]);
-    let what = named.chain(targets.iter().map(String::as_str));
-    let own = run(build, &format!("Compile {}", names.join(", ")), what).await?;
-    let profile = own.file_name().context("a profile has a directory")?;
-    let target = target_dir().await?;
-    let dir = |one: &Architecture| target.join(host.replacen(here.rust, one.rust, 1));
-    Ok(architectures
-        .iter()
-        .map(|one| dir(one).join(profile))
-        .collect())
+    run(names, command.args(bins(names))).await?;
+    Ok(dirs)
 }
 
-/// Compiles an example with the quick profile, and returns its path.
-pub async fn example(name: &str) -> Result<PathBuf> {
-    let step = format!("Compile the example {name}");
-    let dir = run(Build::Quick, &step, ["--example", name]).await?;
-    Ok(dir.join("examples").join(name))
+/// Passes the flag to the binaries alone, so that they reuse the libraries of all other builds. That would not link on
+/// arm64: see `static_target`.
+async fn link_statically(names: &[&str]) -> Result<PathBuf> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+    let _guard = ONE_AT_A_TIME.lock().await;
+    let built = target_dir().await?.join(Build::Dev.directory());
+    let dir = built.join("static");
+    fs::create_dir_all(&dir)?;
+    for name in names {
+        let (package, features) = match *name {
+            RELAY => (RELAY, ""),
+            OPERATOR | PLUGIN => (OPERATOR, ""),
+            _ => ("taskstore-node", NODE_TEST_FEATURES),
+        };
+        let mut link = cargo(&["rustc", "--package", package, "--bin", name]);
+        link.arg(format!("--features=taskstore-features,{features}"))
+            .args(["--", "-Ctarget-feature=+crt-static", "-Cstrip=symbols"]);
+        run(&[name], &mut link).await?;
+        // The next build replaces the file. A rename keeps an earlier copy whole while it is read.
+        let copy = dir.join(format!("{name}.new"));
+        fs::copy(built.join(name), &copy)?;
+        fs::rename(copy, dir.join(name))?;
+    }
+    Ok(dir)
 }
 
-async fn run<'a>(
-    build: Build,
-    name: &str,
-    what: impl IntoIterator<Item = &'a str>,
-) -> Result<PathBuf> {
-    let (alias, dir) = match build {
-        Build::Unoptimized => ("unoptimized", "unoptimized"),
-        Build::Quick => ("quick", "quick"),
-        Build::Image => ("programs", "image"),
-    };
-    let mut command = cargo(&[alias]);
-    if let Build::Quick = build {
-        command.arg(TEST_FEATURES);
-    }
-    step(name, output(command.args(what))).await?;
-    let target = target_dir().await?.join(host_triple().await?);
-    Ok(target.join(dir))
+async fn cross_linker(target: &str, architecture: &Architecture) -> Result<String> {
+    let mut rustc = program("rustc", ["--print=target-libdir", "--target", target]);
+    let library = output(&mut rustc).await?;
+    ensure!(
+        Path::new(library.trim()).is_dir(),
+        "Rust has no library for {target}: run `rustup target add {target}`, or skip it with --native-only"
+    );
+    let package = format!("gcc-{}-linux-gnu", architecture.rust.replace('_', "-"));
+    let linker = format!("{}-linux-gnu-gcc", architecture.rust);
+    host::ensure_packages(&[(&package, &linker)]).await?;
+    Ok(linker)
+}
+
+fn bins<'a>(names: &[&'a str]) -> impl Iterator<Item = &'a str> {
+    names.iter().flat_map(|name| ["--bin", name])
+}
+
+async fn run(names: &[&str], build: &mut tokio::process::Command) -> Result<()> {
+    let name = format!("Compile {}", names.join(", "));
+    step(&name, output(build)).await.map(drop)
 }
 
 pub fn cargo(arguments: &[&str]) -> tokio::process::Command {

@@ -9,5 +9,6 @@ pub mod ecosystem;
 pub mod go;
 pub mod kubernetes;
 pub mod python;
+pub mod tasks;
 pub mod tools;
 pub mod typescript;

@@ -1,4 +1,4 @@
-//! `cargo advisories`: checks `Cargo.lock` against the RustSec advisory database.
+//! `cargo xtask advisories`: checks `Cargo.lock` against the RustSec advisory database.
 //!
 //! This is not part of `cargo verify`, because its result changes without a commit.
 

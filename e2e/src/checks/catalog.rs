@@ -1,7 +1,7 @@
 //! The checks of `cargo verify`, what each needs, and those that are too short for a file of their own.
 
 use crate::build::cargo::{Build, NODE, OPERATOR, cargo, target_dir, workspace};
-use crate::build::{baseline, tools};
+use crate::build::{baseline, tasks, tools};
 use crate::checks::{
     cgroup_v2, compat, conformance, examples, go, memory, nextest, operator, outbox, packages,
     platforms, python, sim, soak, typescript, ui,
@@ -156,7 +156,7 @@ async fn fmt() -> Result<()> {
 }
 
 async fn clippy() -> Result<()> {
-    let mut clippy = cargo(&["quick-clippy", "--workspace", "--all-targets"]);
+    let mut clippy = cargo(&["clippy", "--workspace", "--all-targets", "--all-features"]);
     // In the shared directory, it would hold the lock that other checks wait for.
     clippy
         .arg("--target-dir")
@@ -175,7 +175,7 @@ async fn test(coverage: Coverage) -> Result<()> {
         Coverage::Sample(seed) => nextest::sample(seed).await?,
     };
     let tested = randomized(tests, coverage).await;
-    let mut docs = cargo(&["quick-test", "--workspace", "--doc", "--no-fail-fast"]);
+    let mut docs = cargo(&["test", "--workspace", "--doc", "--no-fail-fast"]);
     tested.and(succeeded(&mut docs).await)
 }
 
@@ -203,7 +203,7 @@ async fn soak(coverage: Coverage) -> Result<()> {
 
 async fn fuzz() -> Result<()> {
     crate::host::ensure_packages(&[("g++", "c++")]).await?;
-    succeeded(&mut cargo(&["fuzzer"])).await
+    succeeded(&mut tasks::fuzz()).await
 }
 
 async fn work() -> Result<()> {
@@ -274,7 +274,7 @@ async fn image_contents(coverage: Coverage) -> Result<()> {
     Ok(())
 }
 
-/// Runs one operator scenario. `cargo operator` runs all.
+/// Runs one operator scenario. `cargo xtask operator` runs all.
 async fn operator_scenario() -> Result<()> {
     let arguments = ["--clusters", "20", "--case", "create-3"]
         .map(String::from)

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
-const CARGO_TEST: &[&str] = &["quick-test", "--workspace", "--test", "members"];
+const CARGO_TEST: &[&str] = &["test", "--workspace", "--test", "members"];
 const SAMPLE_TESTS: usize = 1;
 /// Parts of the names of the tests that take over a minute on two cores, or need another build. No sample has them.
 const SLOW: &[&str] = &["with_faults", "upgrade::"];

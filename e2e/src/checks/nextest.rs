@@ -48,7 +48,7 @@ pub async fn tests(arguments: &[&str]) -> Result<Command> {
         .to_owned();
     let known = search_path();
     let path = std::iter::once(dir).chain(std::env::split_paths(&known));
-    let mut command = cargo(&["quick-nextest", "--workspace", "--no-tests=fail"]);
+    let mut command = cargo(&["nextest", "run", "--workspace", "--no-tests=fail"]);
     command
         .args(arguments)
         .env("PATH", std::env::join_paths(path)?);

@@ -1,4 +1,4 @@
-//! `cargo operator`: tests the operator against a real API server without kubelets, using `operator/examples/real`.
+//! `cargo xtask operator`: tests the operator against a real API server without kubelets, using `operator/examples/real`.
 
 use crate::build::cargo::{self, OPERATOR};
 use crate::build::kubernetes;

@@ -1,7 +1,7 @@
 //! Follows the manual as a new user would: with a release's packages, outside the checkout, and without Rust.
 
 use crate::build::architecture::Architecture;
-use crate::build::cargo::{NODE, compile, workspace};
+use crate::build::cargo::{Build, NODE, compile_static, workspace};
 use crate::build::python;
 use crate::build::typescript::QUIET_NPM;
 use crate::checks::examples;
@@ -26,7 +26,7 @@ pub async fn check() -> Result<()> {
     host::ensure_packages(&[("python3-venv", "/var/lib/dpkg/info/python3-venv.list")]).await?;
     let (project, path) = (tempfile::tempdir()?, path_without_rust()?);
     let (project, path) = (project.path(), path.path());
-    let binary = compile(&[NODE]).await?.join(NODE);
+    let binary = compile_static(Build::Dev, &[NODE]).await?.join(NODE);
     let here = Architecture::here()?;
     let licenses = licenses::collect(&components::find(&[here], false).await?)?;
     tokio::try_join!(

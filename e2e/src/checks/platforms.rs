@@ -36,14 +36,11 @@ pub async fn macos() -> Result<()> {
     ));
     cross_compile(&mut in_checkout(check), MACOS_TARGET).await?;
 
-    let mut storage = cargo(&[
-        "test-crate",
-        "taskstore-storage",
-        "--features=host/portable",
-    ]);
-    succeeded(storage.args(["--", "--skip", NEEDS_THREAD_PRIORITY])).await?;
-    let mut dev = nextest::tests(&["--test=members", "--features=taskstore-host/portable"]).await?;
-    succeeded(dev.args(["--filterset", DEV_TESTS])).await
+    let filter = format!(
+        "(package(taskstore-storage) - test({NEEDS_THREAD_PRIORITY})) | (binary(members) & ({DEV_TESTS}))"
+    );
+    let portable = "--config=build.rustflags=['--cfg=portable']";
+    succeeded(&mut nextest::tests(&[portable, "--filterset", &filter]).await?).await
 }
 
 pub async fn arm64() -> Result<()> {
@@ -58,9 +55,9 @@ pub async fn arm64() -> Result<()> {
     ])
     .await?;
     let mut build = cargo(&["build", "--bin", NODE]);
-    // As in the aliases, because `RUSTFLAGS` would override the flags for arm64 in `.cargo/config.toml`.
+    let [_, flags] = load::build::static_target(ARM64_TARGET);
     build
-        .arg("--config=build.rustflags=['-Ctarget-feature=+crt-static']")
+        .arg(flags)
         .arg(format!("--config=target.{ARM64_TARGET}.linker='{LINKER}'"));
     let binary = cross_compile(&mut build, ARM64_TARGET).await?.join(NODE);
     let mut test = nextest::ignored("members", "test(arm64)").await?;
@@ -71,9 +68,7 @@ pub async fn arm64() -> Result<()> {
 /// cargo also compiles the standard library.
 async fn cross_compile(cargo: &mut Command, target: &str) -> Result<PathBuf> {
     let dir = target_dir().await?.join("cross");
-    cargo
-        .args(["--profile=unoptimized", "--target", target, "--target-dir"])
-        .arg(&dir);
+    cargo.args(["--target", target, "--target-dir"]).arg(&dir);
     let library = run(&format!("rustc --print=target-libdir --target={target}")).await?;
     if !Path::new(library.trim()).is_dir() {
         conda::tool().with_context(|| format!("run `rustup target add {target}`"))?;
@@ -84,7 +79,7 @@ async fn cross_compile(cargo: &mut Command, target: &str) -> Result<PathBuf> {
         );
     }
     step(&format!("Compile for {target}"), output(cargo)).await?;
-    Ok(dir.join(target).join("unoptimized"))
+    Ok(dir.join(target).join("debug"))
 }
 
 async fn standard_library_source() -> Result<PathBuf> {

@@ -2,6 +2,7 @@
 
 use crate::build::cache;
 use crate::build::cargo::{cargo, target_dir, workspace};
+use crate::build::tasks::optimized_sim;
 use crate::process::{output, succeeded};
 use crate::progress::{say, step};
 use anyhow::{Context, Result, ensure};
@@ -52,7 +53,11 @@ pub async fn search(seed: Option<String>) -> Result<()> {
             let first = u32::from_le_bytes([a, b, c, d]).to_string();
             cargo(&["sim", "--seed", &first, "--seeds", SAMPLE_SEEDS])
         }
-        None => cargo(&["sim-optimized", "--minutes=5", "--all-milestones"]),
+        None => {
+            let mut search = optimized_sim();
+            search.args(["--minutes=5", "--all-milestones"]);
+            search
+        }
     };
     succeeded(&mut sim).await
 }
@@ -62,9 +67,10 @@ pub async fn find_planted_bugs() -> Result<()> {
     let (copy, target) = (cache::root()?.join("planted"), target_dir().await?);
     copy_tree(workspace(), &copy, &plant(&bugs)?)?;
     let sim = |arguments: &[&str]| {
-        let mut sim = cargo(&[&["sim-optimized"], arguments].concat());
+        let mut sim = optimized_sim();
         // The copy shares the checkout's dependencies. Any wrapper makes cargo keep its own crates apart.
-        sim.current_dir(&copy)
+        sim.args(arguments)
+            .current_dir(&copy)
             .env("CARGO_TARGET_DIR", &target)
             .env("RUSTC_WORKSPACE_WRAPPER", "env");
         sim

@@ -59,7 +59,9 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     // Build Go and Rust concurrently, because each leaves a core idle at times.
     let (cluster, ()) = tokio::try_join!(Cluster::open(settings.kubeconfig.as_deref()), async {
         match is_built_here {
-            true => cargo::compile(&[NODE, RELAY, OPERATOR]).await.map(drop),
+            true => cargo::compile_static(cargo::Build::Dev, &[NODE, RELAY, OPERATOR])
+                .await
+                .map(drop),
             false => Ok(()),
         }
     })?;

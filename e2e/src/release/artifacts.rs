@@ -1,4 +1,4 @@
-//! `cargo images` pushes both images to a registry. `cargo artifacts` writes all files of a release, and can push and
+//! `cargo images` pushes both images to a registry. `cargo xtask artifacts` writes all files of a release, and can push and
 //! sign its images and charts too.
 
 use crate::build::architecture::Architecture;
@@ -152,9 +152,7 @@ async fn binaries_and_images(
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = match build(settings.how) {
-        build @ (Build::Unoptimized | Build::Quick) => {
-            cargo::compile_for(build, &names, architectures).await?
-        }
+        Build::Dev => cargo::compile_for(Build::Dev, &names, architectures).await?,
         Build::Image => pgo::compile_release(&names, architectures).await?,
     };
     let components = components::find(architectures, settings.macos.is_some()).await?;
@@ -260,7 +258,7 @@ fn registry(given: &str) -> Result<String> {
 
 fn build(how: BuildOptions) -> Build {
     match how.quick {
-        true => Build::Quick,
+        true => Build::Dev,
         false => Build::Image,
     }
 }

@@ -46,7 +46,7 @@ pub async fn check() -> Result<()> {
         tag: Some(format!("v{VERSION}")),
         native_only: true,
         // Linux binaries stand in for those from a Mac, to check their packaging.
-        macos: Some(cargo::compile(&[NODE, PLUGIN]).await?),
+        macos: Some(cargo::compile_static(cargo::Build::Dev, &[NODE, PLUGIN]).await?),
         how: HOW,
     })
     .await?;

@@ -52,31 +52,36 @@ pub struct Product {
 pub async fn product() -> Result<Product> {
     static PRODUCT: OnceCell<Product> = OnceCell::const_new();
     PRODUCT
-        .get_or_try_init(|| packed(Build::own()))
+        .get_or_try_init(|| packed(Build::Dev))
         .await
         .cloned()
 }
 
 pub async fn packed(build: Build) -> Result<Product> {
-    let built = cargo::compile_as(build, &[NODE, RELAY, OPERATOR]).await?;
+    let built = cargo::compile_static(build, &[NODE, RELAY, OPERATOR]).await?;
     let (node, operator) = (built.join(NODE), built.join(OPERATOR));
     let (node, operator) = tokio::try_join!(pack(NODE, &node), pack(OPERATOR, &operator))?;
     Ok(Product { node, operator })
 }
 
 pub async fn next_version() -> Result<Image> {
-    let binary = cargo::compile(&[NEXT_NODE, RELAY]).await?.join(NEXT_NODE);
+    let binary = cargo::compile_static(Build::Dev, &[NEXT_NODE, RELAY])
+        .await?
+        .join(NEXT_NODE);
     pack(NODE, &binary).await
 }
 
 pub async fn faulty() -> Result<Image> {
-    let built = cargo::compile(&[FAULTY_NODE, RELAY]).await?;
+    let built = cargo::compile_static(Build::Dev, &[FAULTY_NODE, RELAY]).await?;
     pack(NODE, &built.join(FAULTY_NODE)).await
 }
 
 /// An image with another version's static binary, and this version's relay.
 pub async fn of_member(binary: &Path) -> Result<Image> {
-    let (built, dir) = (cargo::compile(&[RELAY]).await?, tempfile::tempdir()?);
+    let (built, dir) = (
+        cargo::compile_static(Build::Dev, &[RELAY]).await?,
+        tempfile::tempdir()?,
+    );
     fs::copy(binary, dir.path().join(NODE))?;
     fs::copy(built.join(RELAY), dir.path().join(RELAY))?;
     pack(NODE, &dir.path().join(NODE)).await

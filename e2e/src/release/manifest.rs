@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub const NAMESPACE: &str = "taskstore-system";
 pub const RELEASE: &str = "taskstore";
 pub const CRDS_RELEASE: &str = "taskstore-crds";
-const COMMAND: &str = "cargo harness manifest";
+const COMMAND: &str = "cargo xtask generate";
 
 /// Returns the name of a binary's image in the manifest: without a registry, tagged with the version.
 pub fn default_image(program: &str) -> String {

@@ -70,20 +70,18 @@ pub async fn taskstore() -> Result<PathBuf> {
     let training = cargo::compile(&[TRAINING]).await?.join(TRAINING);
     // A target directory of its own, so that these binaries never replace those of other builds.
     let dir = cargo::target_dir().await?.join("pgo");
-    let binary = dir
-        .join(cargo::host_triple().await?)
-        .join("image")
-        .join(NODE);
+    let target = cargo::host_triple().await?;
+    let binary = dir.join(&target).join("image").join(NODE);
     let profile = dir.join("taskstore.profdata");
 
-    let mut instrument = build(&dir, &INSTRUMENT);
+    let mut instrument = build(&dir, &target, &INSTRUMENT);
     step("Compile taskstore for training", output(&mut instrument)).await?;
     let train = train(&training, &binary, &profdata, &profile);
     let functions = step("Run the training load", train).await?;
 
     let use_profile = format!("-Cprofile-use={}", profile.display());
     let flags = [&[use_profile.as_str()], &OPTIMISE[..]].concat();
-    let mut optimise = build(&dir, &flags);
+    let mut optimise = build(&dir, &target, &flags);
     // Without `-vv`, cargo hides the warnings of dependencies.
     let optimise = output(optimise.args(["-vv", "--message-format=json"]));
     let messages = step("Compile taskstore with its profile", optimise).await?;
@@ -98,10 +96,11 @@ pub async fn taskstore() -> Result<PathBuf> {
     Ok(binary)
 }
 
-fn build(target_dir: &Path, flags: &[&str]) -> Command {
-    let mut build = cargo(&["programs", "--bin", NODE]);
-    // Cargo appends these to the flags of the alias. A JSON array of strings is valid TOML.
-    build.arg(format!("--config=build.rustflags={}", Value::from(flags)));
+fn build(target_dir: &Path, target: &str, flags: &[&str]) -> Command {
+    let mut build = cargo(&["build", "--profile=image", "--bin", NODE]);
+    // Cargo appends these to the flags for a static binary. A JSON array of strings is valid TOML.
+    let flags = format!("--config=target.{target}.rustflags={}", Value::from(flags));
+    build.args(load::build::static_target(target)).arg(flags);
     build.arg("--target-dir").arg(target_dir);
     build
 }

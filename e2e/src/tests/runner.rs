@@ -1,7 +1,7 @@
 //! Runs e2e tests sequentially or concurrently, each in its own namespace.
 
 use super::{Measurements, Needs, Selected, Subject, TestCase, TestContext, all, sample};
-use crate::build::cargo::{self, NEXT_NODE, NODE, OPERATOR, PLUGIN};
+use crate::build::cargo::{self, NEXT_NODE, NODE, PLUGIN};
 use crate::build::tools;
 use crate::cluster::install;
 use crate::cluster::store::KUBECTL_TIMEOUT;
@@ -87,7 +87,8 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
         .any(|entry| entry.subject != Subject::Harness)
     {
         // Build first, so that it does not count against any test's timeout.
-        cargo::compile(&[NODE, NEXT_NODE, FAULTY_NODE, OPERATOR, PLUGIN]).await?;
+        cargo::compile(&[NODE, PLUGIN]).await?;
+        cargo::compile_static(cargo::Build::Dev, &[NEXT_NODE, FAULTY_NODE]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
         }

@@ -1,4 +1,4 @@
-// Code generated from the .proto files by `cargo program --bin protogen`. DO NOT EDIT.
+// Code generated from the .proto files by `cargo xtask generate`. DO NOT EDIT.
 
 package taskstore
 

@@ -11,13 +11,13 @@ pub async fn serve<F: Future<Output = ()>>(
     listeners: Vec<TcpListener>,
     serve: impl FnOnce(Vec<TcpListener>) -> F + Send + 'static,
 ) -> io::Result<()> {
-    #[cfg(feature = "simulation")]
+    #[cfg(simulation)]
     {
         let _ = name;
         serve(listeners).await;
         Ok(())
     }
-    #[cfg(not(feature = "simulation"))]
+    #[cfg(not(simulation))]
     {
         let listeners = listeners.into_iter().map(TcpListener::into_std);
         let listeners = listeners.collect::<io::Result<Vec<_>>>()?;

@@ -1,19 +1,39 @@
 //! What members, the operator and the Rust client need from the operating system: clocks, sockets, threads and ids.
 //!
-//! Normally these are the real ones, at no cost. With the feature `simulation` they are those of the deterministic
-//! simulator in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
+//! Normally these are the real ones, at no cost. Under `cargo sim` they are those of the deterministic simulator
+//! in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
 
 pub mod dedicated;
 #[cfg(unix)]
 pub mod os;
 pub mod socket;
-#[cfg(not(feature = "simulation"))]
+#[cfg(not(simulation))]
 mod system;
-#[cfg(not(feature = "simulation"))]
+#[cfg(not(simulation))]
 pub use self::system::*;
 
-#[cfg(feature = "simulation")]
+#[cfg(simulation)]
 pub use sim_os::{exit, net, provided, random::*, since_boot, thread, wall_time};
+
+/// Whether this build runs on the simulator's operating system.
+pub const IS_SIMULATED: bool = cfg!(simulation);
+
+/// Selects a type: the first in the simulator, and otherwise the second.
+#[cfg(simulation)]
+#[macro_export]
+macro_rules! simulated_or {
+    ($simulated:ty, $real:ty) => {
+        $simulated
+    };
+}
+/// Selects a type: the first in the simulator, and otherwise the second.
+#[cfg(not(simulation))]
+#[macro_export]
+macro_rules! simulated_or {
+    ($simulated:ty, $real:ty) => {
+        $real
+    };
+}
 
 /// The wall clock in Unix milliseconds.
 pub fn unix_ms() -> u64 {
@@ -24,8 +44,8 @@ pub fn unix_ms() -> u64 {
 /// The memory limit of a simulated container, which has no cgroup.
 #[inline]
 pub fn simulated_memory_limit() -> Option<u64> {
-    #[cfg(feature = "simulation")]
+    #[cfg(simulation)]
     return provided::<sim_os::MemoryLimit>().map(|limit| limit.get());
-    #[cfg(not(feature = "simulation"))]
+    #[cfg(not(simulation))]
     None
 }

@@ -1,5 +1,5 @@
-//! The calls that differ between Linux and macOS. The feature `portable` selects the code for macOS on Linux too, so that
-//! it can be tested there.
+//! The calls that differ between Linux and macOS. `--cfg=portable` selects the code for macOS on Linux too, so that it
+//! can be tested there.
 //!
 //! Syncs need no wrapper: on macOS, `File::sync_all` and `File::sync_data` use `F_FULLFSYNC`.
 
@@ -7,13 +7,13 @@ use std::num::NonZeroU64;
 
 use rustix::process::Pid;
 
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
+#[cfg(all(target_os = "linux", not(portable)))]
 mod linux;
-#[cfg(all(target_os = "linux", not(feature = "portable")))]
+#[cfg(all(target_os = "linux", not(portable)))]
 pub use self::linux::*;
-#[cfg(any(not(target_os = "linux"), feature = "portable"))]
+#[cfg(any(not(target_os = "linux"), portable))]
 mod portable;
-#[cfg(any(not(target_os = "linux"), feature = "portable"))]
+#[cfg(any(not(target_os = "linux"), portable))]
 pub use self::portable::*;
 
 /// A hint for the page cache.

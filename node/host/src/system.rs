@@ -28,6 +28,12 @@ pub fn time_ordered_uuid() -> Uuid {
     Uuid::now_v7()
 }
 
+/// A value that the simulator gives to a process, such as its disk. A real process has none.
+#[inline]
+pub fn provided<T>() -> Option<T> {
+    None
+}
+
 pub mod net {
     pub use tokio::net::{TcpListener, TcpStream, lookup_host};
 

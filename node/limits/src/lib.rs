@@ -14,7 +14,7 @@ pub use taskstore_proto::v1::bounds::*;
 
 /// The simulator shrinks buffers and files, so that snapshots, purges and spills happen within seconds.
 pub const fn scaled(bytes: usize) -> usize {
-    if cfg!(feature = "simulation") {
+    if host::IS_SIMULATED {
         bytes / 64
     } else {
         bytes

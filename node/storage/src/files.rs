@@ -259,7 +259,6 @@ pub fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Returns the bytes that this process can still use on the path's volume.
 pub fn free_bytes(path: &Path) -> io::Result<u64> {
-    #[cfg(feature = "simulation")]
     if let Some(disk) = host::provided::<super::step::simulated::Disk>() {
         return Ok((disk.free_bytes)());
     }
@@ -269,7 +268,6 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 
 /// The size of the file system that holds `path`.
 pub fn volume_bytes(path: &Path) -> io::Result<u64> {
-    #[cfg(feature = "simulation")]
     if let Some(disk) = host::provided::<super::step::simulated::Disk>() {
         return Ok((disk.volume_bytes)());
     }

@@ -70,7 +70,6 @@ impl Pacer {
 
 fn with_pacer<T>(change: impl FnOnce(&mut Pacer) -> T) -> T {
     static PACER: Mutex<Pacer> = Mutex::new(Pacer::NEW);
-    #[cfg(feature = "simulation")]
     if let Some(pacer) = host::provided::<std::sync::Arc<Mutex<Pacer>>>() {
         return change(&mut pacer.lock().expect("pacing does not panic"));
     }

@@ -6,11 +6,6 @@
 
 use std::path::Path;
 
-#[cfg(feature = "simulation")]
-pub use simulated::run_step;
-#[cfg(all(any(test, feature = "testing"), not(feature = "simulation")))]
-pub use watch::run_step;
-
 pub mod simulated;
 #[cfg(test)]
 mod tests;
@@ -165,20 +160,24 @@ impl FileOp<'_> {
     }
 }
 
-#[cfg(not(any(test, feature = "testing", feature = "simulation")))]
 #[inline(always)]
 pub fn run_step<T>(
-    _: Step,
-    _: FileOp<'_>,
+    step: Step,
+    file_op: FileOp<'_>,
     operation: impl FnOnce() -> std::io::Result<T>,
 ) -> std::io::Result<T> {
+    if host::IS_SIMULATED {
+        return simulated::run_step(step, file_op, operation);
+    }
+    #[cfg(any(test, feature = "testing"))]
+    return watch::run_step(step, file_op, operation);
+    #[cfg(not(any(test, feature = "testing")))]
     operation()
 }
 
 /// Reads are no steps, but the simulator's disk can delay them.
 #[inline(always)]
 pub(crate) fn before_read() {
-    #[cfg(feature = "simulation")]
     if let Some(disk) = host::provided::<simulated::Disk>() {
         (disk.before_read)();
     }

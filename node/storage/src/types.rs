@@ -24,10 +24,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-#[cfg(not(feature = "simulation"))]
-type Runtime = openraft::impls::TokioRuntime;
-#[cfg(feature = "simulation")]
-type Runtime = SeededRuntime;
+type Runtime = host::simulated_or!(SeededRuntime, openraft::impls::TokioRuntime);
 type SeededRuntime = openraft_rt::deterministic_rng::DeterministicRng<openraft::TokioRuntime>;
 
 /// Runs a simulated member, with election timeouts that depend only on the seed.

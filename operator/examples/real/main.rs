@@ -1,5 +1,5 @@
 //! Runs the operator as a process against a real API server and etcd, without kubelets. Tests that it
-//! recovers from a crash at every effect, and measures what many clusters cost it. `cargo operator` builds
+//! recovers from a crash at every effect, and measures what many clusters cost it. `cargo xtask operator` builds
 //! what this needs.
 //!
 //! ```text

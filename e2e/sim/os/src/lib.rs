@@ -4,7 +4,7 @@
 //! picks it, so a run is deterministic. A killed process is never resumed: as after SIGKILL, no destructor runs. Its
 //! threads and memory are leaked, which is why each seed needs an OS process of its own.
 //!
-//! `host` re-exports this crate with its feature `simulation`. Starting a process needs `--cfg tokio_unstable`.
+//! `host` re-exports this crate under `cargo sim`. Starting a process needs `--cfg tokio_unstable`.
 
 mod clock;
 mod machine;

@@ -32,7 +32,6 @@ impl Destination {
     /// Creates the client without sending a request.
     pub async fn connect(&self, credentials: &Credentials) -> Result<Bucket, Error> {
         let (location, prefix) = self.parse()?;
-        #[cfg(feature = "simulation")]
         if let Some(store) = host::provided::<Store>() {
             return Ok(Bucket::new(store, prefix, &self.url).with_keys(self.keys()));
         }

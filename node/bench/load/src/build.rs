@@ -7,24 +7,39 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tokio::process::Command;
 
-/// The profile of the release images, but without PGO.
-pub const IMAGE: &[&str] = &["programs"];
-/// As `cargo install` builds, but with symbols.
-pub const RELEASE_WITH_SYMBOLS: &[&str] = &[
-    "build",
-    "--release",
-    "--config=profile.release.strip='none'",
-    "--package=taskstore-node",
-];
-
-/// Builds `taskstore` from this checkout with these arguments of cargo, and returns its path.
-pub async fn taskstore(arguments: &[&str]) -> Result<PathBuf> {
-    binary("taskstore", arguments).await
+/// Returns cargo's arguments for static binaries. They replace the flags in `.cargo/config.toml`.
+pub fn static_target(target: &str) -> [String; 2] {
+    let mut flags = vec!["-Ctarget-feature=+crt-static"];
+    // There, the static glibc reaches only 4,096 entries of the global offset table, and position-independent code can
+    // need more. A static binary has a fixed address there anyway.
+    if target.starts_with("aarch64") {
+        flags.push("-Crelocation-model=static");
+    }
+    // Without `--target`, the flags would also apply to procedural macros, which cannot be static.
+    [
+        format!("--target={target}"),
+        format!("--config=target.{target}.rustflags={flags:?}"),
+    ]
 }
 
-pub async fn binary(name: &str, arguments: &[&str]) -> Result<PathBuf> {
+/// Builds a binary as for a release image, but without PGO.
+pub async fn as_in_image(name: &str) -> Result<PathBuf> {
+    let mut rustc = Command::new("rustc");
+    let host = rustc.arg("--print=host-tuple").output().await?.stdout;
+    let [target, flags] = static_target(String::from_utf8(host)?.trim());
+    binary(name, &["--workspace", "--profile=image", &target, &flags]).await
+}
+
+/// Builds `taskstore` as `cargo install` does, but with symbols.
+pub async fn release_with_symbols() -> Result<PathBuf> {
+    let symbols = "--config=profile.release.strip='none'";
+    let arguments = ["--package=taskstore-node", "--release", symbols];
+    binary("taskstore", &arguments).await
+}
+
+async fn binary(name: &str, arguments: &[&str]) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(arguments);
+    cargo.arg("build").args(arguments);
     cargo.args(["--bin", name, "--message-format=json-render-diagnostics"]);
     // Inherited package variables would rerun build scripts, and so rebuild their dependents.
     for (name, _) in std::env::vars_os() {

@@ -1,4 +1,4 @@
-// The TypeScript driver of `cargo bench-redis records`.
+// The TypeScript driver of `cargo xtask bench-redis records`.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

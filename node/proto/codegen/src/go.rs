@@ -102,7 +102,7 @@ pub fn types(pool: &DescriptorPool) -> String {
 
 /// Go's tools recognize a generated file by this exact form of its first line.
 fn file(head: &str, code: &str) -> String {
-    let origin = "from the .proto files by `cargo program --bin protogen`";
+    let origin = "from the .proto files by `cargo xtask generate`";
     format!("// Code generated {origin}. DO NOT EDIT.\n\n{head}{code}")
 }
 

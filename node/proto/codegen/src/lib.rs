@@ -20,8 +20,7 @@ use protox::prost::{Message, encoding};
 use protox::prost_reflect::prost_types::FileDescriptorProto;
 use protox::prost_reflect::{DescriptorPool, DynamicMessage};
 
-const HEADER: &str =
-    "Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit.";
+const HEADER: &str = "Generated from the `.proto` files by `cargo xtask generate`. Do not edit.";
 
 /// The path and content of each generated file.
 pub type Files = Vec<(PathBuf, Vec<u8>)>;

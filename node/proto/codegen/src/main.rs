@@ -1,4 +1,4 @@
-//! Regenerates all code derived from the `.proto` files: `cargo program --bin protogen`.
+//! Regenerates all code derived from the `.proto` files: `cargo xtask generate`.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (path, content) in protogen::files()? {

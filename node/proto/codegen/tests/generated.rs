@@ -5,7 +5,7 @@ fn generated_code_is_up_to_date() {
     for (path, content) in protogen::files().unwrap() {
         assert!(
             std::fs::read(&path).is_ok_and(|committed| committed == content),
-            "{} is out of date: cargo program --bin protogen",
+            "{} is out of date: cargo xtask generate",
             path.display()
         );
     }

@@ -262,7 +262,7 @@ impl<R: Read> Blocks<R> {
         R: Send,
     {
         // The simulator has no scoped threads.
-        if cfg!(feature = "simulation") {
+        if host::IS_SIMULATED {
             let mut blocks = std::iter::from_fn(|| self.next().transpose());
             return blocks.try_for_each(|block| decode(block?));
         }

@@ -18,7 +18,6 @@ pub struct Disk {
     pub volume_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
-#[cfg(feature = "simulation")]
 pub fn run_step<T>(
     step: Step,
     act: FileOp<'_>,

@@ -64,7 +64,7 @@ async fn main() -> Result<()> {
     callgrind::check_tools().await?;
     let binary = match &options.binary {
         Some(binary) => binary.clone(),
-        None => build::taskstore(build::RELEASE_WITH_SYMBOLS).await?,
+        None => build::release_with_symbols().await?,
     };
     let binary = binary
         .canonicalize()

@@ -1,4 +1,4 @@
-// Command records is the Go driver of `cargo bench-redis records`.
+// Command records is the Go driver of `cargo xtask bench-redis records`.
 package main
 
 import (

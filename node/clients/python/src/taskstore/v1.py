@@ -1,4 +1,4 @@
-"""Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit."""
+"""Generated from the `.proto` files by `cargo xtask generate`. Do not edit."""
 
 NEW_TASK_KIND_BYTES_MAX = 128
 NEW_TASK_PAYLOAD_BYTES_MAX = 1048576

@@ -1,4 +1,4 @@
-"""Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit."""
+"""Generated from the `.proto` files by `cargo xtask generate`. Do not edit."""
 
 from __future__ import annotations
 

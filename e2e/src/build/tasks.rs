@@ -1,0 +1,51 @@
+//! The commands of `cargo xtask` that only run cargo with other arguments.
+
+use crate::build::cargo::cargo;
+use crate::process::succeeded;
+use crate::release::manifest;
+use anyhow::Result;
+use tokio::process::Command;
+
+#[derive(clap::Args, Debug)]
+#[command(disable_help_flag = true)]
+pub struct Forwarded {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub arguments: Vec<String>,
+}
+
+/// The simulator with optimized crates of our own, on the libraries of all other builds.
+pub fn optimized_sim() -> Command {
+    cargo(&[
+        "--config=profile.dev.opt-level=1",
+        "--config=profile.dev.package.'*'.opt-level=0",
+        "sim",
+    ])
+}
+
+pub fn fuzz() -> Command {
+    cargo(&[
+        "run",
+        "--config=e2e/fuzz/instrumented.toml",
+        "--profile=fuzz",
+        "--package=taskstore-fuzz",
+        "--features=testing",
+        "--",
+    ])
+}
+
+/// Optimized, because it contains the clients of Redis.
+pub fn bench_redis() -> Command {
+    let package = "--package=taskstore-bench-redis";
+    cargo(&["run", "--release", "--quiet", package, "--"])
+}
+
+pub async fn generate() -> Result<()> {
+    let protogen = || cargo(&["run", "--quiet", "--bin=protogen"]);
+    succeeded(&mut protogen()).await?;
+    succeeded(&mut cargo(&["run", "--quiet", "--bin=crdgen"])).await?;
+    let mut cli = cargo(&["test", "--quiet", "--test=generated", "cli_reference"]);
+    succeeded(cli.env("UPDATE", "1")).await?;
+    // `docs/settings.md` also reads the references of the CLI and the CRDs.
+    succeeded(&mut protogen()).await?;
+    manifest::write().await
+}
