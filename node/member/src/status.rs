@@ -41,6 +41,8 @@ impl Member {
             bundle_sha256: tls.bundle_sha256.clone(),
             disk_high_water: own.disk_high_water,
             disk_stalled: running.as_ref().is_some_and(|it| it.is_disk_stalled()),
+            sync_hung: false,
+            commit_stalled: false,
             supports_stop_before: true,
             low_disk_bytes: self.health.low_disk_bytes(),
             source_usage: self.restore.source_usage(),

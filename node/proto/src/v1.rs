@@ -71,12 +71,21 @@ pub struct MemberStatus {
     /// The most data that a restore or a standby has to hold. Absent if the bucket does not say.
     #[prost(message, optional, tag = "21")]
     pub source_usage: ::core::option::Option<DataUsage>,
-    /// Set from when a log sync, a spill or a read has taken two seconds, until 30 seconds after it returns.
+    /// Set from when a log sync, a spill, a read or an idle disk's probe has taken two seconds, or a write of a snapshot
+    /// ten, until 30 seconds after it returns.
     #[prost(bool, tag = "22")]
     pub disk_stalled: bool,
     /// The binary has the flag --stop-before. Earlier versions exit if they are given it.
     #[prost(bool, tag = "23")]
     pub supports_stop_before: bool,
+    /// A sync or a write has not returned for 30 seconds, so this member acknowledges nothing. A hung read does not set it.
+    /// Earlier versions never set it.
+    #[prost(bool, tag = "24")]
+    pub sync_hung: bool,
+    /// This member is the leader, and has committed nothing for 30 seconds although entries wait. Earlier versions never
+    /// set it.
+    #[prost(bool, tag = "25")]
+    pub commit_stalled: bool,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -374,6 +383,10 @@ pub struct CatchUp {
     pub problem: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub member_id: u64,
+    /// The peer has stored or applied something in the last 30 seconds. Unlike the state, this ignores whether its disk
+    /// counts as stalled. Earlier versions never set it.
+    #[prost(bool, tag = "8")]
+    pub advancing: bool,
 }
 impl ::prost::Name for CatchUp {
     const NAME: &'static str = "CatchUp";

@@ -166,6 +166,7 @@ impl Follower {
             bytes_total: attempt.bytes_total,
             lag_ms: seen.lag(commits, now).as_millis() as u64,
             problem: problem.unwrap_or_default().into(),
+            advancing: now < behind.advanced_at + BLOCKED_AFTER,
         })
     }
 
