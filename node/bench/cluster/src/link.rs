@@ -1,16 +1,13 @@
-//! Limits, delays and counts the bytes that a proxy forwards to one member.
+//! Limits the rate at which a proxy forwards bytes to one member.
 
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 const BUFFER_BYTES: usize = 128 << 10;
-/// Bounds the reads that are in flight on a link with a delay.
-const DELAYED_READS_MAX: usize = 256;
 /// How far the link may run ahead of its limit. Timers are too coarse to wait for every buffer.
 const BURST: Duration = Duration::from_millis(10);
 
@@ -21,8 +18,6 @@ pub struct Link(Mutex<State>);
 struct State {
     bytes_per_second: Option<u64>,
     busy_until: Option<Instant>,
-    carried_bytes: u64,
-    delay: Duration,
 }
 
 impl Link {
@@ -30,53 +25,23 @@ impl Link {
         self.state().bytes_per_second = bytes_per_second;
     }
 
-    /// Applies to later connections.
-    pub fn delay(&self, delay: Duration) {
-        self.state().delay = delay;
-    }
-
-    pub fn carried_bytes(&self) -> u64 {
-        self.state().carried_bytes
-    }
-
     pub(crate) async fn copy(
         &self,
         mut from: impl AsyncRead + Unpin,
         mut to: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
-        let delay = self.state().delay;
-        let (sender, mut in_flight) = mpsc::channel(if delay.is_zero() {
-            1
-        } else {
-            DELAYED_READS_MAX
-        });
-        let read = async move {
-            let mut buffer = vec![0; BUFFER_BYTES];
-            while let bytes @ 1.. = from.read(&mut buffer).await? {
-                if let Some(due) = self.charge(bytes) {
-                    sleep_until(due).await;
-                }
-                let _ = sender
-                    .send((Instant::now() + delay, buffer[..bytes].to_vec()))
-                    .await;
+        let mut buffer = vec![0; BUFFER_BYTES];
+        while let bytes @ 1.. = from.read(&mut buffer).await? {
+            if let Some(due) = self.charge(bytes) {
+                sleep_until(due).await;
             }
-            Ok(())
-        };
-        let write = async {
-            while let Some((due, bytes)) = in_flight.recv().await {
-                if !delay.is_zero() {
-                    sleep_until(due).await;
-                }
-                to.write_all(&bytes).await?;
-            }
-            to.shutdown().await
-        };
-        tokio::try_join!(read, write).map(drop)
+            to.write_all(&buffer[..bytes]).await?;
+        }
+        to.shutdown().await
     }
 
     fn charge(&self, bytes: usize) -> Option<Instant> {
         let (mut state, now) = (self.state(), Instant::now());
-        state.carried_bytes += bytes as u64;
         let takes = Duration::from_secs_f64(bytes as f64 / state.bytes_per_second? as f64);
         let end = state.busy_until.map_or(now, |at| at.max(now)) + takes;
         state.busy_until = Some(end);
