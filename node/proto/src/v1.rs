@@ -4116,6 +4116,10 @@ pub struct GetRecordsResponse {
     /// Store revision of the snapshot.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
+    /// Set if this is a follower read, and its member has no leader or a stalled disk. The records can then be arbitrarily
+    /// old, so send later reads to another member.
+    #[prost(bool, tag = "3")]
+    pub member_unhealthy: bool,
 }
 impl ::prost::Name for GetRecordsResponse {
     const NAME: &'static str = "GetRecordsResponse";
@@ -4172,6 +4176,10 @@ pub struct ListRecordsResponse {
     /// Store revision at which this page was read. To watch the records, request changes after the first page's revision.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
+    /// Set if this is a follower read, and its member has no leader or a stalled disk. The records can then be arbitrarily
+    /// old, so send later reads to another member.
+    #[prost(bool, tag = "4")]
+    pub member_unhealthy: bool,
 }
 impl ::prost::Name for ListRecordsResponse {
     const NAME: &'static str = "ListRecordsResponse";

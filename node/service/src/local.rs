@@ -50,10 +50,8 @@ impl LocalReads {
                     let found = match min_revision {
                         Some(min_revision) => {
                             self.long_polls.applied(min_revision, deadline).await?;
-                            self.reader
-                                .read(&read, deadline)
-                                .await
-                                .map_err(AttemptError::into_error)?
+                            let found = self.reader.read(&read, deadline).await;
+                            self.with_health(found.map_err(AttemptError::into_error)?)
                         }
                         None => {
                             let read = Request::clone(&read);
@@ -105,6 +103,15 @@ impl LocalReads {
                 ))
             }
         }
+    }
+
+    /// Marks a follower read of records if this member may have stopped applying the log.
+    fn with_health(&self, mut response: Response) -> Response {
+        if let Response::Records(records) = &mut response {
+            let liveness = self.router.consensus.liveness();
+            records.is_member_unhealthy = liveness.is_leaderless() || liveness.disk().is_stalled();
+        }
+        response
     }
 
     /// Waits until a read of the local state is linearizable.

@@ -419,6 +419,9 @@ pub struct Records {
     /// Whether there is another page.
     pub more: bool,
     pub revision: u64,
+    /// Only a follower read sets it, so it is never sent to a peer.
+    #[serde(skip)]
+    pub is_member_unhealthy: bool,
 }
 
 /// Why a request failed. The messages are shown to callers.

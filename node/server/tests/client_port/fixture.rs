@@ -360,6 +360,7 @@ pub fn success(request: &Request) -> Response {
             records: vec![record("a/b")],
             more: true,
             revision: (1 << 48) + 9,
+            is_member_unhealthy: false,
         }),
         Request::WriteRecords { .. } => Response::Outcome(written()),
         Request::WriteEach(commands) => {

@@ -39,6 +39,7 @@ fn queue(
                         records: vec![record],
                         more: false,
                         revision: 1,
+                        is_member_unhealthy: false,
                     }));
                 }
                 other => return script(other).unwrap_or_else(|| Ok(success(other))),
@@ -232,6 +233,7 @@ async fn a_member_that_missed_a_purge_does_not_drop_a_message() {
             records: vec![record],
             more: false,
             revision: 2,
+            is_member_unhealthy: false,
         })
     };
     let port = Port::new(move |request| {

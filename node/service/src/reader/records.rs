@@ -42,6 +42,7 @@ pub fn get_records(state: &State, namespace: &Name, keys: &[Key]) -> Result<Reco
         records,
         more: false,
         revision: state.revision(),
+        is_member_unhealthy: false,
     })
 }
 
@@ -61,6 +62,7 @@ async fn next_page(after: Option<&Key>, scan: impl Fn(Option<&Key>) -> Scan) -> 
         records,
         more: last.is_some(),
         revision,
+        is_member_unhealthy: false,
     }
 }
 

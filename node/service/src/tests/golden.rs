@@ -176,6 +176,7 @@ fn records(golden: &mut Golden) {
         records: vec![record],
         more: true,
         revision: 5,
+        is_member_unhealthy: false,
     };
     let mut ok = |what: &str, response| golden.line(what, Ok::<PeerResponse, Error>(response));
     ok("answer/records", PeerResponse::Records(records));

@@ -5,6 +5,7 @@ use crate::Backend;
 use raft::testing::links::LinkState;
 use state::commands::{ConfigureQueue, SettingsChange};
 use state::model::Encoded;
+use storage::watchdog::Call;
 
 fn set_links(cluster: &Cluster, member: u64, state: LinkState) {
     for other in (1..=3).filter(|n| *n != member) {
@@ -68,4 +69,41 @@ async fn a_leaderless_member_ends_its_long_polls_and_rejects_requests_until_it_h
     set_links(&cluster, leader, LinkState::Whole);
     heartbeats.changed().await.unwrap();
     assert!(member.application.check_leader(&create("a")).is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_read_reports_a_leaderless_or_stalled_member() {
+    let cluster = Cluster::wired(3).await;
+    let leader = cluster.serving_leader().await;
+    let raise = Request::Write(Command::SetLevel(Level::LATEST));
+    cluster.call(leader, raise).await.unwrap();
+    let (cut_off, stalled) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let is_unhealthy = async |member, min_revision| {
+        let (namespace, keys) = (name("n"), vec![Key::parse("k").unwrap()]);
+        let read = Request::Local(LocalRequest::Read {
+            read: Box::new(Request::GetRecords { namespace, keys }),
+            min_revision,
+            wait_ms: 0,
+        });
+        match cluster.call(member, read).await {
+            Ok(Response::Records(records)) => records.is_member_unhealthy,
+            other => panic!("{other:?}"),
+        }
+    };
+    let applied = cluster.last_applied(leader);
+    for member in [cut_off, stalled] {
+        let has_caught_up = || cluster.last_applied(member) >= applied;
+        cluster.until(member, has_caught_up).await;
+        assert!(!is_unhealthy(member, Some(0)).await);
+    }
+
+    let liveness = |member| cluster.member(member).consensus.liveness();
+    let _hung = cluster.member(stalled).log.watchdog().time(Call::Read);
+    set_links(&cluster, cut_off, LinkState::Silent);
+    liveness(cut_off).cannot_lead().await;
+    let mut disk = liveness(stalled).watch_disk();
+    disk.wait_for(|disk| disk.is_stalled()).await.unwrap();
+    assert!(is_unhealthy(cut_off, Some(0)).await);
+    assert!(is_unhealthy(stalled, Some(0)).await);
+    assert!(!is_unhealthy(stalled, None).await, "the leader serves it");
 }

@@ -448,6 +448,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "GetRecordsResponse", is_choice: false, about: "", fields: &[
         Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(59), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision of the snapshot." },
+        Field { name: "member_unhealthy", camel_name: "memberUnhealthy", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if this is a follower read, and its member has no leader or a stalled disk. The records can then be arbitrarily old, so send later reads to another member." },
     ] },
     Message { name: "ListRecordsRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -461,6 +462,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(59), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision at which this page was read. To watch the records, request changes after the first page's revision." },
+        Field { name: "member_unhealthy", camel_name: "memberUnhealthy", number: 4, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if this is a follower read, and its member has no leader or a stalled disk. The records can then be arbitrarily old, so send later reads to another member." },
     ] },
     Message { name: "WriteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },

@@ -580,8 +580,9 @@ type GetRecordsRequest struct {
 }
 
 type GetRecordsResponse struct {
-	Records  []Record `json:"records,omitzero"`
-	Revision uint64   `json:"revision,omitzero,string"`
+	Records         []Record `json:"records,omitzero"`
+	Revision        uint64   `json:"revision,omitzero,string"`
+	MemberUnhealthy bool     `json:"member_unhealthy,omitzero"`
 }
 
 type ListRecordsRequest struct {
@@ -594,9 +595,10 @@ type ListRecordsRequest struct {
 }
 
 type ListRecordsResponse struct {
-	Records       []Record `json:"records,omitzero"`
-	NextPageToken string   `json:"next_page_token,omitzero"`
-	Revision      uint64   `json:"revision,omitzero,string"`
+	Records         []Record `json:"records,omitzero"`
+	NextPageToken   string   `json:"next_page_token,omitzero"`
+	Revision        uint64   `json:"revision,omitzero,string"`
+	MemberUnhealthy bool     `json:"member_unhealthy,omitzero"`
 }
 
 type WriteRequest struct {

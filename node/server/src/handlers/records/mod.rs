@@ -32,6 +32,7 @@ pub fn get(request: v1::GetRecordsRequest) -> Prepared<impl MapResponse<v1::GetR
         Ok(v1::GetRecordsResponse {
             records: found.records.into_iter().map(record).collect(),
             revision: found.revision,
+            member_unhealthy: found.is_member_unhealthy,
         })
     }))
 }
@@ -59,6 +60,7 @@ pub fn list(
             next_page_token: next_page_token.unwrap_or_default(),
             records: page.records.into_iter().map(record).collect(),
             revision: page.revision,
+            member_unhealthy: page.is_member_unhealthy,
         })
     }))
 }
