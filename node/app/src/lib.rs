@@ -37,8 +37,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::apply_monitor::ApplyMonitor;
 use self::background::{
-    access, capacity, disk_usage, fence, lagging_leader, lost_log, oidc_keys, reload, removal,
-    stalled_leader,
+    access, capacity, disk_usage, disk_watchdog, fence, lagging_leader, lost_log, oidc_keys,
+    reload, removal, stalled_leader,
 };
 use self::disk::Opened;
 use self::ports::Ports;
@@ -94,6 +94,8 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     tokio::spawn(serving.clone().run_until_cancelled_owned(fetching));
     let reloading = reload::run(member.clone(), client_tls, authenticator);
     tokio::spawn(serving.clone().run_until_cancelled_owned(reloading));
+    let ticking = disk_watchdog::tick_until_raft_runs(member.clone());
+    tokio::spawn(serving.clone().run_until_cancelled_owned(ticking));
 
     let result = run_lifecycle(
         &member,
@@ -199,7 +201,12 @@ async fn run_lifecycle(
     let election_ms_max = member.config.raft.election_ms_max;
     let silence = SILENT_FOR.max(2 * Duration::from_millis(election_ms_max));
     let running = Arc::new(Running {
-        replication: Replication::start(consensus.clone(), peers.clone(), log.clone()),
+        replication: Replication::start(
+            consensus.clone(),
+            peers.clone(),
+            log.clone(),
+            service.clone(),
+        ),
         heard_leader: leader::heard(&peers, silence),
         consensus: consensus.clone(),
         service: service.clone(),
@@ -235,6 +242,8 @@ async fn run_lifecycle(
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
     let stalled_leader = tokio::spawn(stalled_leader::run(running.clone()));
+    let probe = disk_watchdog::probe_while_idle(member.watchdog.clone(), opened.home.clone());
+    let probe = tokio::spawn(probe);
     let disk_usage = tokio::spawn(disk_usage::run(
         member.clone(),
         log.clone(),
@@ -264,6 +273,7 @@ async fn run_lifecycle(
     fence.abort();
     lagging_leader.abort();
     stalled_leader.abort();
+    probe.abort();
     let (closed, raft_ended) = (CancellationToken::new(), CancellationToken::new());
     let shipping = tokio::spawn(member.shipping.finish(
         running.clone(),

@@ -11,6 +11,7 @@ use backup::restore::RestoreSummary;
 use member::log_id;
 use storage::files::if_exists;
 use storage::identity::{RESTORING, Volume};
+use storage::watchdog::timed_write;
 
 /// Never deleted.
 const RECEIPT_FILE: &str = "facts.json";
@@ -29,10 +30,12 @@ pub fn restore_dir(volume: &Volume) -> PathBuf {
 
 pub fn write_receipt(volume: &Volume, facts: RestoreSummary, is_claimed: bool) -> io::Result<()> {
     let dir = restore_dir(volume);
-    let mut file = File::create(dir.join(RECEIPT_FILE))?;
-    file.write_all(&serde_json::to_vec_pretty(&Receipt { facts, is_claimed })?)?;
-    file.sync_all()?;
-    File::open(dir)?.sync_all()
+    timed_write(&dir, || {
+        let mut file = File::create(dir.join(RECEIPT_FILE))?;
+        file.write_all(&serde_json::to_vec_pretty(&Receipt { facts, is_claimed })?)?;
+        file.sync_all()?;
+        File::open(&dir)?.sync_all()
+    })
 }
 
 /// Returns `None` if the receipt is lost, which does not affect the member.

@@ -33,6 +33,7 @@ use storage::identity::Volume;
 use storage::log::Geometry;
 use storage::rewrite::Successor;
 use storage::start::StartError;
+use storage::watchdog::timed_write;
 
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -141,8 +142,8 @@ pub async fn fill(
 ) -> Result<RestoreSummary, Error> {
     let dir = restore_dir(volume);
     // An earlier attempt may have left files.
-    if_exists(fs::remove_dir_all(&dir))?;
-    fs::create_dir(&dir)?;
+    if_exists(timed_write(&dir, || fs::remove_dir_all(&dir)))?;
+    timed_write(&dir, || fs::create_dir(&dir))?;
     let bucket = request.from.connect(&request.credentials).await?;
     let store = &request.wanted.lineage.cluster_id;
     let identity = &successor.identity;

@@ -17,6 +17,7 @@ use storage::files::if_exists;
 use storage::identity::Volume;
 use storage::log::end_process;
 use storage::rewrite::{Successor, rewrite};
+use storage::watchdog::timed_write;
 
 /// Calls `report` whenever the status may have changed. After an error, another call continues from the same files.
 pub async fn fill(
@@ -91,7 +92,8 @@ async fn settle(
 
 /// Frees the standby's disk space once the volume is filled.
 pub fn remove_files(volume: &Volume) -> io::Result<()> {
-    if_exists(fs::remove_dir_all(dir(volume))).map(drop)
+    let dir = dir(volume);
+    if_exists(timed_write(&dir, || fs::remove_dir_all(&dir))).map(drop)
 }
 
 /// Whether a blank volume holds a standby.

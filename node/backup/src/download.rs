@@ -12,7 +12,9 @@ use crate::progress::ProgressReporter;
 use crate::rate_limit::RateLimit;
 use crate::verify::read_manifest;
 use storage::background::blocking;
+use storage::files::Download;
 use storage::snapshot::SnapshotHandle;
+use storage::watchdog::timed_write;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -29,16 +31,16 @@ pub async fn download(
         return Err(named(to)(io::ErrorKind::AlreadyExists.into()).into());
     }
     let partial = to.with_added_extension("partial");
-    let file = File::create_new(&partial).map_err(named(&partial))?;
+    let file = Download::create_new(&partial).map_err(named(&partial))?;
     let file = BufWriter::with_capacity(BUFFER_BYTES, file);
     let placed = async {
         let file = verify_parts(archive, &manifest, file, &RateLimit::new(None), reporter).await?;
         let (partial, to, lineage) = (partial.clone(), to.to_owned(), archive.lineage.clone());
         let placed = blocking(move || {
             let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-            file.sync_all()?;
+            file.sync()?;
             SnapshotHandle::open(&partial, &lineage)?;
-            place(&partial, &to)
+            timed_write(&to, || place(&partial, &to))
         });
         placed.await.map_err(Error::Local)
     };

@@ -9,6 +9,7 @@ use super::{Member, Phase};
 use raft::consensus::MetricsWatch;
 use raft::transport::wire::MemberReport;
 use storage::types::MemberId;
+use storage::watchdog::DiskHealth;
 
 /// One watcher's subscription. Keep it for the watcher's lifetime, so that no change is missed or reported twice.
 pub struct Changes {
@@ -16,6 +17,7 @@ pub struct Changes {
     phase: watch::Receiver<Phase>,
     own: watch::Receiver<MemberReport>,
     fenced: watch::Receiver<bool>,
+    disk: watch::Receiver<DiskHealth>,
     restore: watch::Receiver<Option<v1::RestoreStatus>>,
     takeover: watch::Receiver<()>,
     /// `None` until Raft runs. The start of Raft is a change of phase, so it is noticed.
@@ -29,6 +31,7 @@ impl Changes {
             phase: member.health.watch_phase(),
             own: member.health.watch_own(),
             fenced: member.health.watch_fenced(),
+            disk: member.watchdog.watch_health(),
             restore: member.restore.watch_status(),
             takeover: member.takeover.changed.subscribe(),
             member,
@@ -42,6 +45,7 @@ impl Changes {
         self.phase.mark_unchanged();
         self.own.mark_unchanged();
         self.fenced.mark_unchanged();
+        self.disk.mark_unchanged();
         self.restore.mark_unchanged();
         self.takeover.mark_unchanged();
         if self.metrics.is_none() {
@@ -65,6 +69,7 @@ impl Changes {
             _ = self.phase.changed() => {}
             _ = self.own.changed() => {}
             _ = self.fenced.changed() => {}
+            _ = self.disk.changed() => {}
             _ = self.restore.changed() => {}
             _ = self.takeover.changed() => {}
             Some(true) = async { Some(self.metrics.as_mut()?.changed().await) } => {}

@@ -52,6 +52,7 @@ use raft::transport::tls::TlsStore;
 use service::Service;
 use service::pool::Pool;
 use storage::snapshot::Position;
+use storage::watchdog::Watchdog;
 
 pub struct Member {
     pub config: Config,
@@ -62,6 +63,8 @@ pub struct Member {
     /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
     pub health: Health,
+    /// The source of the disk's health, in every phase.
+    pub watchdog: Arc<Watchdog>,
     pub bootstrap: Bootstrap,
     pub restore: Restore,
     pub backups: Backups,
@@ -86,6 +89,7 @@ impl Member {
             tls,
             unknown_key: watch::Sender::default(),
             health: Health::new(),
+            watchdog: Watchdog::for_volume(&config.data_dir),
             bootstrap: Bootstrap::new(&config),
             restore: Restore::new(),
             backups: Backups::default(),

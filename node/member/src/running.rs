@@ -1,5 +1,6 @@
 //! Raft and the service, which run once the volume is accepted, and their status.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -67,10 +68,6 @@ impl Running {
         matches!(self.consensus.role(), Role::Leads { .. })
     }
 
-    pub fn is_disk_stalled(&self) -> bool {
-        self.consensus.liveness().disk().is_stalled()
-    }
-
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Error> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         self.service.propose(command, deadline).await
@@ -114,29 +111,27 @@ impl Running {
         to: Option<MemberId>,
         timeout: Duration,
     ) -> Result<MemberId, AdminError> {
-        self.transfer_among(to, |_| true, timeout).await
+        let candidates = || {
+            // A fenced member is not ready, and would only transfer leadership again.
+            let (mut peers, _) = self.replication.statuses(&self.consensus.metrics());
+            peers.retain(|peer| to == Some(MemberId(peer.member_id)) || peer.ready);
+            peers.retain(|peer| peer.health() == v1::PeerHealth::CaughtUp);
+            peers.iter().map(|peer| MemberId(peer.member_id)).collect()
+        };
+        self.transfer_among(to, candidates, timeout).await
     }
 
-    /// Like `transfer_leadership`, but only to a member that `may_lead`.
+    /// Like `transfer_leadership`, but to one of the `candidates`, which must have no lag.
     pub async fn transfer_among(
         &self,
         to: Option<MemberId>,
-        may_lead: impl Fn(MemberId) -> bool,
+        candidates: impl Fn() -> BTreeSet<MemberId>,
         timeout: Duration,
     ) -> Result<MemberId, AdminError> {
         let deadline = Instant::now() + SUCCESSOR_TIMEOUT;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
-            // A fenced member is not ready, and would only transfer leadership again.
-            let (mut peers, _) = self.replication.statuses(&self.consensus.metrics());
-            peers.retain(|peer| to == Some(MemberId(peer.member_id)) || peer.ready);
-            peers.retain(|peer| peer.health() == v1::PeerHealth::CaughtUp);
-            let heard = peers
-                .iter()
-                .map(|peer| MemberId(peer.member_id))
-                .filter(|id| may_lead(*id))
-                .collect();
-            match self.consensus.successor(to, &heard, at_least) {
+            match self.consensus.successor(to, &candidates(), at_least) {
                 Ok(successor) => break successor,
                 Err(NoSuccessor::NotYet(_)) if Instant::now() < deadline => {
                     tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
@@ -163,7 +158,6 @@ impl Running {
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let raft = self.raft_status();
-        gauges.disk_stalled.set(u64::from(self.is_disk_stalled()));
         gauges.term.set(raft.term);
         gauges.leader.set(raft.leader_id);
         gauges.leads.set(u64::from(raft.leads));

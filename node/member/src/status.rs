@@ -7,6 +7,7 @@ use service::Backend;
 use service::gate::RequestClass;
 use service::metrics::Metrics;
 use storage::identity::Identity;
+use storage::watchdog::DiskHealth;
 
 impl Member {
     pub fn status(&self) -> v1::MemberStatus {
@@ -14,6 +15,7 @@ impl Member {
         let running = self.running();
         let inspected = self.bootstrap.inspected.get();
         let own = self.health.report();
+        let disk = self.watchdog.health();
         let tls = self.tls.current();
         v1::MemberStatus {
             identity: Some(identity_message(&self.config.member)),
@@ -40,9 +42,11 @@ impl Member {
             certificate_sha256: tls.certificate_sha256.clone(),
             bundle_sha256: tls.bundle_sha256.clone(),
             disk_high_water: own.disk_high_water,
-            disk_stalled: running.as_ref().is_some_and(|it| it.is_disk_stalled()),
-            sync_hung: false,
-            commit_stalled: false,
+            disk_stalled: disk.is_stalled(),
+            sync_hung: disk == DiskHealth::SyncHung,
+            commit_stalled: running
+                .as_ref()
+                .is_some_and(|it| it.replication.is_commit_stalled()),
             supports_stop_before: true,
             low_disk_bytes: self.health.low_disk_bytes(),
             source_usage: self.restore.source_usage(),
@@ -72,6 +76,8 @@ impl Member {
         gauges.awaits_check.set(u64::from(facts.awaits_check));
         self.restore.set_standby_gauges(metrics);
         gauges.disk_high_water.set(u64::from(own.disk_high_water));
+        let disk = self.watchdog.health();
+        gauges.disk_stalled.set(u64::from(disk.is_stalled()));
         if let Ok(memory) = process::memory(std::process::id()) {
             gauges.resident_bytes.set(memory.resident_bytes);
         }

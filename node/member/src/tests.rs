@@ -13,6 +13,7 @@ use service::Backend;
 use service::request::{Error, Request};
 use storage::identity::Identity;
 use storage::types::MemberId;
+use storage::watchdog::Call;
 
 fn member() -> Member {
     let dir = tempfile::tempdir().expect("a directory");
@@ -91,4 +92,18 @@ fn a_fenced_member_is_not_ready_until_the_fence_is_lifted() {
     member.set_fenced(false);
     assert_eq!(member.readiness(), Readiness::Ready);
     assert!(member.health.watch_own().borrow().ready, "it had caught up");
+}
+
+#[tokio::test]
+async fn a_hung_disk_is_reported_before_raft_runs() {
+    let member = member();
+    let _hung = member.watchdog.time(Call::BulkWrite);
+    let flags = [9, 1, 20].map(|seconds| {
+        for _ in 0..10 * seconds {
+            member.watchdog.tick(Instant::now());
+        }
+        let status = member.status();
+        (status.disk_stalled, status.sync_hung)
+    });
+    assert_eq!(flags, [(false, false), (true, false), (true, true)]);
 }

@@ -12,6 +12,7 @@ use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use crate::probation::Probation;
 use crate::role::Role;
 use crate::transport::peers::Peers;
 use crate::transport::wire::DiskReport;
@@ -23,14 +24,11 @@ const LEADERLESS_AFTER: Duration = Duration::from_secs(3);
 /// With faster syncs, an election fits into the engine's own timeout.
 const SYNC_TIME_MIN: Duration = Duration::from_millis(100);
 const SYNC_TIME_MAX: Duration = Duration::from_secs(5);
-/// Only the leader reads for claims, so a slow disk looks healthy again as soon as its member follows.
-const PROBATION: Duration = Duration::from_mins(10);
 
 pub struct Liveness {
     raft: Raft,
     peers: Arc<Peers>,
     watchdog: Arc<Watchdog>,
-    disk: watch::Sender<DiskHealth>,
     /// As of the last tick.
     was_leaderless: AtomicBool,
     cannot_lead: Notify,
@@ -42,7 +40,7 @@ struct State {
     is_eligible: bool,
     /// When this member last led a quorum, or else when it started.
     led_at: Instant,
-    stalled_as_leader_at: Option<Instant>,
+    probation: Probation,
     /// From 0 to 1, and drawn again for each wait, so that voters do not campaign at once.
     jitter: f64,
 }
@@ -59,13 +57,12 @@ impl Liveness {
             raft,
             peers,
             watchdog,
-            disk: watch::Sender::default(),
             was_leaderless: AtomicBool::default(),
             cannot_lead: Notify::new(),
             state: Mutex::new(State {
                 is_eligible: true,
                 led_at: Instant::now(),
-                stalled_as_leader_at: None,
+                probation: Probation::default(),
                 jitter: 0.0,
             }),
         });
@@ -74,11 +71,11 @@ impl Liveness {
     }
 
     pub fn disk(&self) -> DiskHealth {
-        *self.disk.borrow()
+        self.watchdog.health()
     }
 
     pub fn watch_disk(&self) -> watch::Receiver<DiskHealth> {
-        self.disk.subscribe()
+        self.watchdog.watch_health()
     }
 
     pub(crate) fn is_log_overdue(&self) -> bool {
@@ -86,15 +83,22 @@ impl Liveness {
     }
 
     pub(crate) fn disk_report(&self) -> DiskReport {
-        let stalled_at = self.state().stalled_as_leader_at;
+        use DiskHealth::*;
         match self.disk() {
-            DiskHealth::Fast if stalled_at.is_some_and(|at| at.elapsed() < PROBATION) => {
-                DiskReport::OnProbation
-            }
-            DiskHealth::Fast => DiskReport::Fast,
-            DiskHealth::Slow => DiskReport::Slow,
-            DiskHealth::Recovering | DiskHealth::Overdue | DiskHealth::Hung => DiskReport::Stalled,
+            Fast if self.state().probation.is_on(Instant::now()) => DiskReport::OnProbation,
+            Fast => DiskReport::Fast,
+            Slow => DiskReport::Slow,
+            Recovered => DiskReport::Recovered,
+            Recovering | Overdue | Hung | SyncHung => DiskReport::Stalled,
         }
+    }
+
+    /// Whether this stalled leader may transfer leadership to a member whose disk has recently stalled too.
+    pub fn allows_second_choice(&self) -> bool {
+        let (is_log_overdue, now) = (self.is_log_overdue(), Instant::now());
+        self.state()
+            .probation
+            .allows_second_choice(is_log_overdue, now)
     }
 
     /// Whether this member has neither heard a leader nor led a quorum for much longer than an election takes.
@@ -149,12 +153,8 @@ impl Liveness {
     fn tick(&self, leads: bool) {
         let now = Instant::now();
         let (disk, is_leaderless) = (self.watchdog.tick(now), self.check_leaderless());
-        self.disk
-            .send_if_modified(|old| std::mem::replace(old, disk) != disk);
         self.was_leaderless.store(is_leaderless, Relaxed);
-        if leads && disk >= DiskHealth::Overdue {
-            self.state().stalled_as_leader_at = Some(now);
-        }
+        self.state().probation.tick(leads, disk, now);
         if is_leaderless || !leads && disk.is_stalled() {
             self.cannot_lead.notify_waiters();
         }

@@ -65,4 +65,8 @@ impl SnapshotSink for SharedState {
             Transfer::Delta(receiver) => receiver.finish(),
         }
     }
+
+    fn work_done(&self) -> u64 {
+        self.watchdog().bulk_calls_ended()
+    }
 }

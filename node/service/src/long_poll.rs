@@ -278,7 +278,7 @@ async fn monitor_leader(consensus: Consensus, peers: Arc<Peers>, has_leader: wat
         }
         // With a hung disk it may hear the leader but apply nothing, and its watches would go silent.
         let now = last_contact.elapsed() < LEADER_LOSS_TIMEOUT
-            && consensus.liveness().disk() != DiskHealth::Hung;
+            && consensus.liveness().disk() < DiskHealth::Hung;
         has_leader.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
 }

@@ -133,6 +133,11 @@ impl Proposer {
         }
     }
 
+    /// Whether no command is waiting or in flight.
+    pub fn is_idle(&self) -> bool {
+        self.waiting() == 0 && self.pipeline.is_empty()
+    }
+
     pub fn waiting(&self) -> usize {
         PROPOSALS_WAITING_MAX - self.queue.capacity()
     }

@@ -13,6 +13,7 @@ use rustix::fs::statvfs;
 
 use super::pacing::pace;
 use super::step::{FileOp, Step, run_step};
+use super::watchdog::timed_write;
 
 #[derive(Debug)]
 pub struct WritableFile {
@@ -70,19 +71,8 @@ impl WritableFile {
     /// Writes the next part of a large file, and starts write-back long before the final sync.
     pub fn append(&self, step: Step, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
         self.write_at(step, bytes, offset_bytes)?;
-        let end = offset_bytes + bytes.len() as u64;
-        let [from, to] = [offset_bytes, end].map(|at| at - at % WRITE_BACK_BYTES);
-        if let Some(length) = NonZeroU64::new(to - from) {
-            advise(
-                &self.file,
-                Advice::WriteBack {
-                    offset: from,
-                    length,
-                },
-            )?;
-        }
-        if end / IN_FLIGHT_BYTES > offset_bytes / IN_FLIGHT_BYTES {
-            self.file.sync_data()?;
+        if start_write_back(&self.file, &self.path, offset_bytes, bytes.len())? {
+            run_step(step, FileOp::Sync(&self.path), || self.file.sync_data())?;
         }
         Ok(())
     }
@@ -119,7 +109,55 @@ impl WritableFile {
 /// second.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
 /// Wait for write-back after this many, because a sync of the log queues behind it: 32 ms at 125 MiB/s.
-const IN_FLIGHT_BYTES: u64 = 4 << 20;
+const IN_FLIGHT_BYTES: u64 = limits::scaled(4 << 20) as u64;
+
+/// Follows an append of this many bytes at `offset`. Returns whether a sync is due.
+fn start_write_back(file: &File, path: &Path, offset: u64, bytes: usize) -> io::Result<bool> {
+    let end = offset + bytes as u64;
+    let [from, to] = [offset, end].map(|at| at - at % WRITE_BACK_BYTES);
+    if let Some(length) = NonZeroU64::new(to - from) {
+        let offset = from;
+        timed_write(path, || advise(file, Advice::WriteBack { offset, length }))?;
+    }
+    Ok(end / IN_FLIGHT_BYTES > offset / IN_FLIGHT_BYTES)
+}
+
+/// A large file that is written and timed in pieces. It takes no steps, because after a crash it is downloaded again.
+pub struct Download {
+    path: PathBuf,
+    file: File,
+    written_bytes: u64,
+}
+
+impl Download {
+    pub fn create_new(path: &Path) -> io::Result<Download> {
+        Ok(Download {
+            file: timed_write(path, || File::create_new(path))?,
+            path: path.into(),
+            written_bytes: 0,
+        })
+    }
+
+    pub fn sync(&self) -> io::Result<()> {
+        timed_write(&self.path, || self.file.sync_all())
+    }
+}
+
+impl Write for Download {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let (mut file, path) = (&self.file, &self.path);
+        timed_write(path, || file.write_all(bytes))?;
+        if start_write_back(file, path, self.written_bytes, bytes.len())? {
+            timed_write(path, || file.sync_data())?;
+        }
+        self.written_bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 struct StepWriter<'a> {
     step: Step,
@@ -219,7 +257,7 @@ pub fn remove_gradually(step: Step, path: &Path) -> io::Result<()> {
     // Otherwise a power loss could bring back the name of a truncated file.
     sync_directory(step, directory)?;
     for steps_left in (0..found.len().div_ceil(FREE_BYTES)).rev() {
-        file.set_len(steps_left * FREE_BYTES)?;
+        timed_write(path, || file.set_len(steps_left * FREE_BYTES))?;
         pace(FREE_COST_BYTES);
     }
     Ok(())

@@ -7,6 +7,7 @@
 //! <volume>/store-1/log/     segment files
 //! <volume>/store-1/snapshots/
 //! <volume>/store-1/image/   scratch; may be deleted while the member is stopped
+//! <volume>/store-1/probe    synced while the disk is idle; never read
 //! <volume>/restoring/       left by an interrupted restore; may be deleted
 //! ```
 //! While being formatted, the first directory is called `store-1.formatting`. An interrupted format was never
@@ -26,6 +27,7 @@ use super::files::{
 use super::log::segment::{self, Space};
 use super::log::{Geometry, LogError, bail_damage};
 use super::step::Step;
+use super::watchdog::{Call, Watchdog};
 use state::model::Level;
 
 mod stamp;
@@ -39,6 +41,10 @@ const CURRENT: &str = "CURRENT";
 /// Longest name that `CURRENT` may hold.
 const NAME_BYTES_MAX: usize = 64;
 const STAMP: &str = "identity";
+/// Earlier versions ignore unknown files in a store directory, but not in the log's.
+const PROBE: &str = "probe";
+/// A whole page, which the kernel need not read first.
+const PROBE_BYTES: usize = 4 << 10;
 pub const LOCK: &str = "lock";
 /// Holds the data that a restore downloads, until the restored store is in use.
 pub const RESTORING: &str = "restoring";
@@ -183,6 +189,8 @@ fn remove_unfinished(directory: &Path) -> io::Result<()> {
 pub struct StoreDir {
     directory: PathBuf,
     stamp: Arc<Mutex<Stamp>>,
+    /// Held while the stamp is written. Readers, such as the member's status, must not wait for a hung disk.
+    changing: Arc<Mutex<()>>,
 }
 
 impl StoreDir {
@@ -195,6 +203,7 @@ impl StoreDir {
         Ok(StoreDir {
             directory,
             stamp: Arc::new(Mutex::new(stamp)),
+            changing: Arc::default(),
         })
     }
 
@@ -241,6 +250,15 @@ impl StoreDir {
         self.directory.join("image")
     }
 
+    /// Overwrites and syncs a small file, so that the watchdog notices if an idle disk hangs.
+    pub fn probe(&self) -> io::Result<()> {
+        let path = self.directory.join(PROBE);
+        let _timer = Watchdog::time_at(&path, Call::Probe);
+        let file = WritableFile::open_or_create(Step::ProbeOpen, &path)?;
+        file.write_at(Step::ProbeWrite, &[1; PROBE_BYTES], 0)?;
+        file.sync(Step::ProbeSync)
+    }
+
     /// Durably records that the log holds frames. If this fails, the caller exits the process (I6).
     pub fn mark_initialized(&self) -> io::Result<()> {
         self.change(|stamp| stamp.is_initialized = true)
@@ -267,12 +285,12 @@ impl StoreDir {
     }
 
     fn change(&self, change: impl FnOnce(&mut Stamp)) -> io::Result<()> {
-        let mut stamp = self.lock();
-        let mut next = stamp.clone();
+        let _alone = self.changing.lock();
+        let mut next = self.stamp();
         change(&mut next);
-        if next != *stamp {
+        if next != self.stamp() {
             replace(Step::StampChange, &self.directory, STAMP, &next.encode())?;
-            *stamp = next;
+            *self.lock() = next;
         }
         Ok(())
     }
@@ -281,6 +299,8 @@ impl StoreDir {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::step::FileOp;
+    use crate::step::watch::{Watcher, watch};
     use crate::types::MemberId;
     use tempfile::TempDir;
 
@@ -339,6 +359,25 @@ mod tests {
                 .contains("volume UID v")
         );
         assert_eq!(identity().difference(&identity()), None);
+    }
+
+    #[test]
+    fn the_stamp_can_be_read_while_it_is_written() {
+        struct Reader(StoreDir);
+        impl Watcher for Reader {
+            fn before(&self, _: Step, _: FileOp<'_>) -> io::Result<()> {
+                assert!(!self.0.stamp.try_lock().unwrap().is_initialized);
+                Ok(())
+            }
+
+            fn after(&self, _: Step, _: FileOp<'_>, _: bool) {}
+        }
+        let root = TempDir::new().unwrap();
+        let volume = Volume::open(root.path()).unwrap();
+        let store_dir = volume.format(identity(), LOG).unwrap();
+        let _watching = watch(root.path(), Arc::new(Reader(store_dir.clone())));
+        store_dir.mark_initialized().unwrap();
+        assert!(store_dir.stamp().is_initialized);
     }
 
     #[test]

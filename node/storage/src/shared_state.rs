@@ -43,6 +43,7 @@ use super::snapshot::{Header, Position, Snapshots, Staged};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{OnPanic, Worker, lower_priority};
+use crate::watchdog::Watchdog;
 use state::commands::{Deadlines, Outcome};
 use state::model::{AccessRow, Level, Limits, Name, TakeoverSummary};
 use state::{State, commands};
@@ -191,6 +192,10 @@ impl SharedState {
 
     pub fn snapshots(&self) -> &Snapshots {
         &self.shared.snapshots
+    }
+
+    pub fn watchdog(&self) -> &Arc<Watchdog> {
+        &self.shared.scratch.watchdog
     }
 
     pub(super) fn apply(&self, steps: Vec<DecodedEntry>) -> io::Result<Vec<Vec<Outcome>>> {

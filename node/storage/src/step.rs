@@ -1,10 +1,12 @@
-//! Names every operation that changes a file or directory. Each goes through `run_step`, which in production only runs
+//! Names every operation that changes a file or directory. Each goes through `run_step`, which in production only times
 //! it. In tests, a watcher inspects the disk before and after the operation, or makes it fail.
 //!
 //! Each new call site needs its own step. A test fails if an operation has no step, or if no crash was simulated at a
 //! step.
 
 use std::path::Path;
+
+use crate::watchdog::{Call, Watchdog};
 
 pub mod simulated;
 #[cfg(test)]
@@ -125,6 +127,27 @@ steps! {
     MarkerRemoveSync,
     // Opening the store.
     ScratchRemove,
+    // Probing an idle disk.
+    ProbeOpen,
+    ProbeWrite,
+    ProbeSync,
+}
+
+impl Step {
+    /// Whether the step is part of a call that is timed as a whole.
+    fn is_part_of_sync(self) -> bool {
+        use Step::*;
+        matches!(
+            self,
+            FrameWrite
+                | FrameSync
+                | LogMarkWrite
+                | LogMarkSync
+                | ProbeOpen
+                | ProbeWrite
+                | ProbeSync
+        )
+    }
 }
 
 /// The kind of an operation, and the path that it changes.
@@ -166,6 +189,10 @@ pub fn run_step<T>(
     file_op: FileOp<'_>,
     operation: impl FnOnce() -> std::io::Result<T>,
 ) -> std::io::Result<T> {
+    let _timer = match step.is_part_of_sync() {
+        true => None,
+        false => Watchdog::time_at(file_op.path(), Call::BulkWrite),
+    };
     if host::IS_SIMULATED {
         return simulated::run_step(step, file_op, operation);
     }

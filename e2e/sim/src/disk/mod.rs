@@ -190,9 +190,11 @@ impl Volume {
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             Step::PayloadsExtend | Step::PayloadsRepair => self.expect_damage(operation.path()),
             // The threads that run these hold no lock, so others can run meanwhile.
-            Step::FrameSync | Step::LogMarkSync | Step::PayloadsSync | Step::TransferSync => {
-                self.wait_for_sync(operation.path())
-            }
+            Step::FrameSync
+            | Step::LogMarkSync
+            | Step::PayloadsSync
+            | Step::TransferSync
+            | Step::ProbeSync => self.wait_for_sync(operation.path()),
             Step::SnapshotSync => {
                 self.wait_while(|state| state.stalls_snapshots);
                 self.wait_for_sync(operation.path());

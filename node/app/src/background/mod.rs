@@ -4,6 +4,7 @@
 pub mod access;
 pub mod capacity;
 pub mod disk_usage;
+pub mod disk_watchdog;
 pub mod fence;
 pub mod lagging_leader;
 pub mod lost_log;

@@ -1,7 +1,7 @@
 //! Transfers leadership away from a leader whose disk is stalled. Its heartbeats continue, so nobody else would start
 //! an election.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,10 +22,17 @@ pub async fn run(running: Arc<Running>) {
         .await
         .map(|it| *it)
     {
-        let successors = successors(own, &other_voters(&running));
+        let last_choice = last_choice(own, running.consensus.liveness().allows_second_choice());
+        let successors = successors(last_choice, &other_voters(&running));
         if !successors.is_empty() && running.consensus.is_elected() {
+            let candidates = || {
+                let without_lag = running
+                    .replication
+                    .without_lag(&running.consensus.metrics());
+                best(&successors, &without_lag)
+            };
             match running
-                .transfer_among(None, |id| successors.contains(&id), TRANSFER_TIMEOUT)
+                .transfer_among(None, candidates, TRANSFER_TIMEOUT)
                 .await
             {
                 Ok(MemberId(successor)) => {
@@ -52,51 +59,104 @@ fn other_voters(running: &Running) -> Vec<(MemberId, Option<DiskReport>)> {
         .collect()
 }
 
-/// Returns the voters that would serve better. There are none unless a quorum has fast disks, or else leadership would
-/// circle when all disks are slow. But anything is better than a hung leader.
-fn successors(own: DiskHealth, others: &[(MemberId, Option<DiskReport>)]) -> BTreeSet<MemberId> {
-    let at_least = |worst| {
-        let found = others
-            .iter()
-            .filter(|(_, disk)| disk.is_some_and(|it| it <= worst));
-        BTreeSet::from_iter(found.map(|(id, _)| *id))
-    };
-    let (of_quorum, of_successor) = match own {
-        DiskHealth::Hung => (DiskReport::Slow, DiskReport::Slow),
-        _ => (DiskReport::OnProbation, DiskReport::Fast),
-    };
-    match 2 * at_least(of_quorum).len() > others.len() + 1 {
-        true => at_least(of_successor),
-        false => BTreeSet::new(),
+/// How good a successor a voter would be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Choice {
+    First,
+    /// Its disk syncs fast, but has stalled recently.
+    Second,
+    Slow,
+}
+
+fn choice(disk: DiskReport) -> Option<Choice> {
+    match disk {
+        DiskReport::Fast => Some(Choice::First),
+        DiskReport::OnProbation | DiskReport::Recovered => Some(Choice::Second),
+        DiskReport::Slow => Some(Choice::Slow),
+        DiskReport::Stalled => None,
     }
+}
+
+/// Anything is better than a hung leader.
+fn last_choice(own: DiskHealth, allows_second_choice: bool) -> Choice {
+    match (own >= DiskHealth::Hung, allows_second_choice) {
+        (true, _) => Choice::Slow,
+        (false, true) => Choice::Second,
+        (false, false) => Choice::First,
+    }
+}
+
+/// Returns the voters that would serve better. There are none unless they and the other fast ones form a quorum, or
+/// else leadership would circle when all disks are slow.
+fn successors(
+    last_choice: Choice,
+    others: &[(MemberId, Option<DiskReport>)],
+) -> BTreeMap<MemberId, Choice> {
+    let up_to = |worst| {
+        let all = others.iter();
+        let choices = all.filter_map(|(id, disk)| Some((*id, choice((*disk)?)?)));
+        BTreeMap::from_iter(choices.filter(|(_, choice)| *choice <= worst))
+    };
+    match 2 * up_to(last_choice.max(Choice::Second)).len() > others.len() + 1 {
+        true => up_to(last_choice),
+        false => BTreeMap::new(),
+    }
+}
+
+/// Returns the best choices among the successors that can take over now.
+fn best(successors: &BTreeMap<MemberId, Choice>, able: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+    let able = successors.iter().filter(|(id, _)| able.contains(id));
+    let best = able.clone().map(|(_, choice)| choice).min();
+    let found = able.filter(|(_, choice)| Some(*choice) == best);
+    found.map(|(id, _)| *id).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::DiskHealth::{Hung, Overdue};
+    use super::DiskHealth::{Hung, Overdue, SyncHung};
     use super::DiskReport::*;
     use super::*;
+
+    const FIRST_STALL: (DiskHealth, bool) = (Overdue, true);
+    const ON_PROBATION: (DiskHealth, bool) = (Overdue, false);
+
+    fn chosen(own: (DiskHealth, bool), others: &[Option<DiskReport>], able: &[u64]) -> Vec<u64> {
+        let others = Vec::from_iter((2..).map(MemberId).zip(others.iter().copied()));
+        let able = able.iter().copied().map(MemberId).collect();
+        let found = best(&successors(last_choice(own.0, own.1), &others), &able);
+        found.into_iter().map(|id| id.0).collect()
+    }
 
     #[test]
     fn a_successor_needs_a_quorum_of_better_disks() {
         for (own, others, expected) in [
-            (Overdue, &[Some(Fast), Some(Fast)][..], &[2, 3][..]),
-            (Overdue, &[Some(OnProbation), Some(Fast)], &[3]),
-            (Overdue, &[Some(OnProbation), Some(OnProbation)], &[]),
-            (Overdue, &[Some(Slow), Some(Fast)], &[]),
-            (Overdue, &[None, Some(Fast)], &[]),
+            (FIRST_STALL, &[Some(Fast), Some(Fast)][..], &[2, 3][..]),
+            (FIRST_STALL, &[Some(OnProbation), Some(Fast)], &[3]),
+            (FIRST_STALL, &[Some(Recovered), Some(Fast)], &[3]),
+            (FIRST_STALL, &[Some(Recovered), Some(OnProbation)], &[2, 3]),
+            (FIRST_STALL, &[Some(Stalled), Some(Fast)], &[]),
+            (FIRST_STALL, &[Some(Slow), Some(Fast)], &[]),
+            (FIRST_STALL, &[None, Some(Fast)], &[]),
             (
-                Overdue,
+                FIRST_STALL,
                 &[None, Some(Fast), Some(Fast), Some(Fast)],
                 &[3, 4, 5],
             ),
-            (Hung, &[Some(OnProbation), Some(Slow)], &[2, 3]),
-            (Hung, &[Some(Stalled), Some(Fast)], &[]),
-            (Hung, &[], &[]),
+            (ON_PROBATION, &[Some(Recovered), Some(Fast)], &[3]),
+            (ON_PROBATION, &[Some(Recovered), Some(OnProbation)], &[]),
+            ((Hung, false), &[Some(Recovered), Some(Slow)], &[2]),
+            ((SyncHung, false), &[Some(Slow), Some(Slow)], &[2, 3]),
+            ((Hung, true), &[Some(Stalled), Some(Fast)], &[]),
+            ((Hung, true), &[], &[]),
         ] {
-            let others = Vec::from_iter((2..).map(MemberId).zip(others.iter().copied()));
-            let found = Vec::from_iter(successors(own, &others).into_iter().map(|id| id.0));
+            let found = chosen(own, others, &[2, 3, 4, 5]);
             assert_eq!(found, expected, "{own:?} {others:?}");
         }
+    }
+
+    #[test]
+    fn the_second_choice_takes_over_if_the_first_is_fenced_or_lags() {
+        let others = [Some(Recovered), Some(Fast)];
+        assert_eq!(chosen(FIRST_STALL, &others, &[2]), [2]);
     }
 }

@@ -32,6 +32,7 @@ pub async fn run_all() -> Report {
         format,
         format_of_a_half_made_volume,
         first_frames,
+        probes,
         load,
         log_erasure,
         votes_and_truncations,
@@ -92,6 +93,16 @@ async fn first_frames(rig: &Rig, report: &mut Report) {
     member.agree(rig.history.slice(0..3)).await;
     member.stop();
     test.start().await.stop();
+    test.finish(report).await;
+}
+
+async fn probes(rig: &Rig, report: &mut Report) {
+    let mut test = CrashTest::formatted(rig, "probes");
+    let mut member = test.start().await;
+    member.agree(rig.history.slice(0..3)).await;
+    test.watch();
+    (0..2).for_each(|_| member.disk.home.probe().unwrap());
+    member.stop();
     test.finish(report).await;
 }
 

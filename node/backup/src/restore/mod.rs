@@ -36,6 +36,7 @@ use storage::rewrite::{RecoveredState, Successor, rewrite};
 use storage::snapshot::{Position, SnapshotHandle};
 use storage::types::Entry;
 use storage::version::{bounds, feature_level_known};
+use storage::watchdog::timed_write;
 
 const SNAPSHOT: &str = "backup.snapshot";
 
@@ -123,7 +124,7 @@ pub async fn restore(
     let loaded = blocking(move || {
         let handle = SnapshotHandle::open(&file, &lineage)?;
         // Unlink the open file, so that nothing is left behind however the restore ends.
-        fs::remove_file(&file)?;
+        timed_write(&file, || fs::remove_file(&file))?;
         let loaded = Replay::begin(Some(&handle), lineage.incarnation, bounds())?;
         io::Result::Ok((handle.header.state_hash, loaded))
     });

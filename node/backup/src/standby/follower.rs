@@ -35,6 +35,7 @@ use storage::identity::Lineage;
 use storage::replica::{ApplyError, Replica};
 use storage::types::Entry;
 use storage::version::feature_level_known;
+use storage::watchdog::timed_write;
 
 const CURRENT: &str = "current";
 const NEXT: &str = "next";
@@ -114,8 +115,8 @@ impl Follower {
         }
         let dir = dir.join(NEXT);
         let file = Replica::snapshot_path(&dir, backup.log_id);
-        if_exists(fs::remove_dir_all(&dir))?;
-        fs::create_dir_all(file.parent().unwrap_or(&dir))?;
+        if_exists(timed_write(&dir, || fs::remove_dir_all(&dir)))?;
+        timed_write(&dir, || fs::create_dir_all(file.parent().unwrap_or(&dir)))?;
         let hold = begin_reading(&archive.bucket, &archive.lineage.cluster_id).await;
         let downloaded = download(archive, &backup.name, &file, reporter).await;
         if let Some(hold) = hold
@@ -130,21 +131,23 @@ impl Follower {
             url: Some(archive.name_of(&archive.lineage.cluster_id.as_str().into())),
         };
         let base = serde_json::to_vec(&base).map_err(io::Error::from)?;
-        Ok(fs::write(dir.join(BASE_FILE), base)?)
+        Ok(timed_write(&dir, || fs::write(dir.join(BASE_FILE), base))?)
     }
 
     /// Replaces the standby's replica, which must be closed, with the downloaded backup. After a crash in here, the
     /// backup is downloaded again.
     pub async fn replace(spec: &StandbySpec) -> Result<Follower, Error> {
         Follower::discard(spec)?;
-        fs::rename(spec.dir.join(NEXT), spec.dir.join(CURRENT))?;
+        let dir = &spec.dir;
+        timed_write(dir, || fs::rename(dir.join(NEXT), dir.join(CURRENT)))?;
         let opened = Follower::open(spec).await;
         Ok(opened.ok_or_else(|| io::Error::other("cannot load the downloaded backup"))?)
     }
 
     /// Deletes the standby's replica, which must be closed.
     pub fn discard(spec: &StandbySpec) -> io::Result<()> {
-        if_exists(fs::remove_dir_all(spec.dir.join(CURRENT))).map(drop)
+        let dir = spec.dir.join(CURRENT);
+        if_exists(timed_write(&dir, || fs::remove_dir_all(&dir))).map(drop)
     }
 
     /// The standby's own split, once the primary has sealed it. The follower applies nothing after that.

@@ -33,8 +33,11 @@ pub struct Observed {
 
 impl Observed {
     pub fn is_caught_up(&self, commits: &Commits, now: Instant) -> bool {
-        !self.is_stalled
-            && self.transfers.attempt.is_none()
+        !self.is_stalled && self.has_no_lag(commits, now)
+    }
+
+    pub fn has_no_lag(&self, commits: &Commits, now: Instant) -> bool {
+        self.transfers.attempt.is_none()
             && self
                 .positions(now)
                 .all(|(index, at)| commits.is_within(LAG_MAX, index, at))
@@ -148,7 +151,8 @@ impl Follower {
         now: Instant,
     ) -> Option<CatchUp> {
         let (behind, problem) = (self.trouble(seen, now)?, problem(seen, now));
-        let state = if problem.is_some() || now >= behind.advanced_at + BLOCKED_AFTER {
+        let advancing = now < behind.advanced_at + BLOCKED_AFTER;
+        let state = if problem.is_some() || !advancing {
             CatchUpState::Blocked
         } else if self.throttle.is_too_slow() {
             CatchUpState::TooSlow
@@ -166,7 +170,7 @@ impl Follower {
             bytes_total: attempt.bytes_total,
             lag_ms: seen.lag(commits, now).as_millis() as u64,
             problem: problem.unwrap_or_default().into(),
-            advancing: now < behind.advanced_at + BLOCKED_AFTER,
+            advancing,
         })
     }
 

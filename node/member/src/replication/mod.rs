@@ -6,7 +6,7 @@ mod follower;
 mod tests;
 mod throttle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use self::follower::{Follower, Observed};
 use self::throttle::Phase;
 use raft::consensus::{Consensus, RaftMetrics, Role};
 use raft::transport::peers::Peers;
-use raft::transport::wire::DiskReport;
+use service::Service;
 use service::metrics::PeerProgress;
 use storage::log_store::LogStore;
 use storage::types::MemberId;
@@ -26,6 +26,7 @@ use storage::types::MemberId;
 /// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
 pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+const COMMIT_STALLED_AFTER: Duration = Duration::from_secs(30);
 
 pub struct Replication {
     peers: Arc<Peers>,
@@ -36,6 +37,8 @@ pub struct Replication {
 #[derive(Default)]
 struct Term {
     commits: Commits,
+    /// How long entries have waited since the last commit. It counts samples, so a pause of the process adds nothing.
+    waited: Duration,
     followers: BTreeMap<MemberId, Follower>,
     /// The time of the last sample, and the bytes of all creates until then.
     sampled: Option<(Instant, u64)>,
@@ -45,7 +48,12 @@ struct Term {
 
 impl Replication {
     /// Samples the followers while this member leads, until Raft shuts down.
-    pub fn start(consensus: Consensus, peers: Arc<Peers>, log: LogStore) -> Arc<Replication> {
+    pub fn start(
+        consensus: Consensus,
+        peers: Arc<Peers>,
+        log: LogStore,
+        service: Arc<Service>,
+    ) -> Arc<Replication> {
         let replication = Arc::new(Replication {
             peers,
             term: Mutex::default(),
@@ -53,7 +61,7 @@ impl Replication {
         let (sampler, mut role) = (replication.clone(), consensus.watch_role());
         tokio::spawn(async move {
             while role.wait_for(Role::is_leader).await.is_ok() {
-                let limit = sampler.sample(&consensus.metrics(), &log);
+                let limit = sampler.sample(&consensus.metrics(), &log, &service);
                 log.budget().set_catch_up_limit(limit);
                 let Ok(changed) = timeout(SAMPLE_INTERVAL, role.changed()).await else {
                     continue;
@@ -99,6 +107,21 @@ impl Replication {
         (self.observe(metrics).map(status).collect(), catching_up)
     }
 
+    /// The ready followers that would be caught up if a recent stall of their disks did not count.
+    pub fn without_lag(&self, metrics: &RaftMetrics) -> BTreeSet<MemberId> {
+        let (term, heard, now) = (self.term(), self.peers.heard(SILENT_FOR), Instant::now());
+        self.observe(metrics)
+            .filter(|(id, _)| heard.get(id).is_some_and(|it| it.report.ready))
+            .filter(|(_, seen)| seen.has_no_lag(&term.commits, now))
+            .map(|(id, _)| id)
+            .collect()
+    }
+
+    /// Whether this member leads, and has committed nothing for long although entries wait.
+    pub fn is_commit_stalled(&self) -> bool {
+        self.term().waited >= COMMIT_STALLED_AFTER
+    }
+
     pub fn progress(&self, metrics: &RaftMetrics) -> Vec<PeerProgress> {
         let (term, now) = (self.term(), Instant::now());
         let progress = |(id, seen): (MemberId, Observed)| PeerProgress {
@@ -111,10 +134,12 @@ impl Replication {
     }
 
     /// Returns the rate limit for creates.
-    fn sample(&self, metrics: &RaftMetrics, log: &LogStore) -> Option<u64> {
+    fn sample(&self, metrics: &RaftMetrics, log: &LogStore, service: &Service) -> Option<u64> {
         let (term, now) = (&mut *self.term(), Instant::now());
-        term.commits
-            .record(metrics.local_committed.map_or(0, |it| it.index), now);
+        // Once a hung log's buffer is full, entries wait in front of it.
+        let is_waiting = log.last() > metrics.local_committed || !service.proposer().is_idle();
+        let committed = metrics.local_committed.map_or(0, |it| it.index);
+        term.record_commit(committed, is_waiting, now);
         let created = log.budget().admitted_bytes();
         let (at, created_before) = term
             .sampled
@@ -154,9 +179,7 @@ impl Replication {
                     applied: heard.get(&id).and_then(|it| {
                         Some((it.progress?.applied_index, it.at.checked_sub(heartbeat)?))
                     }),
-                    is_stalled: heard
-                        .get(&id)
-                        .is_some_and(|it| it.disk() == DiskReport::Stalled),
+                    is_stalled: heard.get(&id).is_some_and(|it| it.disk().is_stalled()),
                     transfers: self.peers.lagging().transfers(id),
                 };
                 (id, seen)
@@ -169,6 +192,14 @@ impl Replication {
 }
 
 impl Term {
+    fn record_commit(&mut self, index: u64, is_waiting: bool, now: Instant) {
+        self.waited = match is_waiting && index <= self.commits.last() {
+            true => self.waited + SAMPLE_INTERVAL,
+            false => Duration::ZERO,
+        };
+        self.commits.record(index, now);
+    }
+
     fn catch_up(&self, id: MemberId, seen: &Observed, now: Instant) -> Option<v1::CatchUp> {
         let follower = self.followers.get(&id)?;
         follower.catch_up(id, seen, &self.commits, now)

@@ -3,7 +3,7 @@
 use taskstore_proto::v1::CatchUpState::{self, Blocked, Progressing, Throttling, TooSlow};
 use tokio::time::Instant;
 
-use super::{Commits, Follower, Observed, Phase, SAMPLE_INTERVAL};
+use super::{Commits, Follower, Observed, Phase, SAMPLE_INTERVAL, Term};
 use raft::transport::lagging::{Attempt, Failure};
 use storage::types::MemberId;
 

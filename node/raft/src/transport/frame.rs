@@ -50,6 +50,8 @@ pub enum Tag {
     /// Precedes `SnapshotBegin` if the sender can leave out payloads. The receiver responds with `DeltaWanted`.
     DeltaOffer = 37,
     DeltaWanted = 38,
+    /// Replaces a `SnapshotBusy` during an install, if the receiver's disk has done some work since the last one.
+    SnapshotAdvanced = 39,
 }
 
 impl Tag {

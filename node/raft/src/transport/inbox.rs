@@ -8,7 +8,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use storage::background::blocking;
 
-/// Collects a snapshot in temporary files. All methods block.
+/// Collects a snapshot in temporary files. All methods but `work_done` block.
 pub trait SnapshotSink: Send + Sync + 'static {
     type Transfer: Send + 'static;
     /// A complete and verified snapshot.
@@ -23,6 +23,8 @@ pub trait SnapshotSink: Send + Sync + 'static {
     /// Fsyncs and verifies the snapshot. If it does not verify, no later transfer may continue from its
     /// bytes.
     fn finish(&self, transfer: Self::Transfer) -> io::Result<Self::Data>;
+    /// A counter that grows while a snapshot is verified and installed, unless the disk hangs.
+    fn work_done(&self) -> u64;
 }
 
 /// Allows one transfer at a time, up to the end of its install.

@@ -26,7 +26,7 @@ pub struct Transfers {
     pub installs: u32,
     pub sent_bytes: u64,
     pub attempt: Option<Attempt>,
-    /// When the follower last stored a chunk, or reported that it is installing.
+    /// When the follower last stored a chunk, or reported progress with the install.
     pub advanced_at: Option<Instant>,
     /// The last attempt since an install that failed for another reason than the network.
     pub failure: Option<Failure>,

@@ -72,7 +72,7 @@ async fn control<R: RaftHandler>(
             let report = raft.report();
             let reply = HeartbeatReply { outcome, report };
             match version >= VERSION_OF_DELTAS {
-                true => encoded(tag, &(reply, raft.progress())),
+                true => encoded(tag, &(reply, raft.progress().for_version(version))),
                 false => encoded(tag, &reply),
             }
         }

@@ -11,7 +11,7 @@ use super::frame::{Frame, FrameError, Tag, decode};
 use super::inbox::{IncomingSnapshot, SnapshotSink, TransferLock};
 use super::peers::Peers;
 use super::server::RaftHandler;
-use super::snapshot::{SnapshotMeta, keep_alive_until};
+use super::snapshot::{SnapshotMeta, keep_alive_until, report_progress_until};
 use super::wire::{DeltaWanted, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use storage::types::{MemberId, StoredMembership, Vote};
 
@@ -90,7 +90,7 @@ async fn take_one<R: RaftHandler>(
     };
     // Right after startup, a snapshot could hide that the log lost acknowledged entries.
     keep_alive_until(conn, peers.wait_for_heartbeat()).await?;
-    let raft = Arc::clone(raft);
+    let (sink, raft) = (raft.sink(), Arc::clone(raft));
     // It outlives the connection, so that the next transfer cannot overtake it.
     let install = tokio::spawn(async move {
         let (data, _turn) = arrived.finish().await.map_err(local)?;
@@ -98,7 +98,8 @@ async fn take_one<R: RaftHandler>(
             .await
             .map_err(local)
     });
-    Ok(keep_alive_until(conn, install).await?.map_err(local)??.vote)
+    let installed = report_progress_until(conn, install, || sink.work_done()).await?;
+    Ok(installed.map_err(local)??.vote)
 }
 
 /// `first` is a `SnapshotBegin` or a `DeltaOffer`.

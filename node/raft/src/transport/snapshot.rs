@@ -22,6 +22,7 @@ use super::frame::{FrameError, Tag, encode};
 use super::lagging::Sending;
 use super::wire::{
     DeltaWanted, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed, VERSION_OF_DELTAS,
+    VERSION_OF_DISK_PROGRESS,
 };
 use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
@@ -206,7 +207,7 @@ impl Sender<'_> {
     async fn reply<T: DeserializeOwned>(
         &mut self,
         tag: Tag,
-        on_busy: impl Fn(),
+        on_advance: impl Fn(),
     ) -> Result<T, SendError> {
         let (limit, began) = (self.link.local.options.chunk_timeout, Instant::now());
         while began.elapsed() < BUSY_MAX {
@@ -218,7 +219,9 @@ impl Sender<'_> {
                 .await
                 .map_err(|_| SendError::Timeout(limit))??;
             match frame.tag {
-                Tag::SnapshotBusy => on_busy(),
+                Tag::SnapshotBusy if self.conn.version >= VERSION_OF_DISK_PROGRESS => {}
+                // An earlier version cannot say whether it makes progress.
+                Tag::SnapshotBusy | Tag::SnapshotAdvanced => on_advance(),
                 Tag::SnapshotFailed => {
                     return Err(SendError::Rejected(
                         frame.decode::<SnapshotFailed>()?.reason,
@@ -236,11 +239,25 @@ pub(super) async fn keep_alive_until<T>(
     conn: &mut Conn,
     work: impl Future<Output = T>,
 ) -> Result<T, FrameError> {
-    let mut work = std::pin::pin!(work);
+    report_progress_until(conn, work, || 0).await
+}
+
+/// Keeps the connection alive, and tells the other side whenever `work_done` has grown.
+pub(super) async fn report_progress_until<T>(
+    conn: &mut Conn,
+    work: impl Future<Output = T>,
+    work_done: impl Fn() -> u64,
+) -> Result<T, FrameError> {
+    let (mut work, mut done) = (std::pin::pin!(work), work_done());
     loop {
-        tokio::select! {
-            outcome = &mut work => return Ok(outcome),
-            () = sleep(BUSY_EVERY) => conn.writer.send(Tag::SnapshotBusy, &()).await?,
+        if let Ok(outcome) = timeout(BUSY_EVERY, &mut work).await {
+            return Ok(outcome);
         }
+        let before = std::mem::replace(&mut done, work_done());
+        let tag = match before < done && conn.version >= VERSION_OF_DISK_PROGRESS {
+            true => Tag::SnapshotAdvanced,
+            false => Tag::SnapshotBusy,
+        };
+        conn.writer.send(tag, &()).await?;
     }
 }

@@ -15,11 +15,13 @@ use storage::codec::CodecError::{self, InvalidMembership};
 use storage::types::{self, MemberId, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
-pub const VERSION_MAX: u16 = 3;
+pub const VERSION_MAX: u16 = 4;
 /// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
 /// From this version on, snapshots are sent as deltas, and `Progress` follows a `HeartbeatReply`.
 pub const VERSION_OF_DELTAS: u16 = 3;
+/// From this version on, there are `DiskReport::Recovered` and `Tag::SnapshotAdvanced`.
+pub const VERSION_OF_DISK_PROGRESS: u16 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lane {
@@ -153,14 +155,32 @@ pub struct Progress {
     pub disk: DiskReport,
 }
 
-/// From best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+impl Progress {
+    /// Returns what a leader with this protocol version can decode.
+    pub fn for_version(self, version: u16) -> Progress {
+        let disk = match self.disk {
+            DiskReport::Recovered if version < VERSION_OF_DISK_PROGRESS => DiskReport::Stalled,
+            disk => disk,
+        };
+        Progress { disk, ..self }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskReport {
     Fast,
     /// Fast, but it has recently stalled while its member was the leader.
     OnProbation,
     Slow,
     Stalled,
+    /// It still counts as stalled, but its syncs are fast again.
+    Recovered,
+}
+
+impl DiskReport {
+    pub fn is_stalled(self) -> bool {
+        matches!(self, DiskReport::Stalled | DiskReport::Recovered)
+    }
 }
 
 /// The status that a member reports to its leader.

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use host::thread::Condvar;
 use tokio::sync::{Notify, oneshot};
 
+use super::disk::Disk;
 use super::erasure::Chunk;
 use super::index::{FramePosition, Index, LogRange};
 use super::recovery::{Head, Recovered};
@@ -194,7 +195,7 @@ fn ring_entry_bytes(entry: &Entry) -> usize {
 }
 
 impl Shared {
-    pub fn new<D>(log: Recovered<D>, ring_bytes_max: usize, quiet: Duration) -> Shared {
+    pub fn new<D: Disk>(log: Recovered<D>, ring_bytes_max: usize, quiet: Duration) -> Shared {
         let state = State {
             range: log.range,
             appended_from: u64::MAX,
@@ -213,7 +214,7 @@ impl Shared {
             state: Mutex::new(state),
             work: Condvar::default(),
             room: Notify::new(),
-            watchdog: Arc::default(),
+            watchdog: log.segments.watchdog(),
             ring_bytes_max,
             quiet,
         }

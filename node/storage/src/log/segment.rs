@@ -11,6 +11,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::disk::{Disk, SegmentFile};
 use super::sector::{SECTOR_BYTES, Sector, classify};
@@ -20,6 +21,7 @@ use crate::files::{
 };
 use crate::pacing::pace;
 use crate::step::{FileOp, Step, run_step};
+use crate::watchdog::{Call, Watchdog};
 
 /// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
 /// its whole folio: 1 MiB cost 25% more CPU time.
@@ -73,7 +75,7 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
         // The first file is needed at once, so it is written in full. So is any file on a file system
         // without `fallocate`.
         if slot == 0 || is_unsupported {
-            let fill = |zeros: &[u8], at| file.write_at(Step::SegmentFill, zeros, at);
+            let fill = |zeros: &[u8], at| file.append(Step::SegmentFill, zeros, at);
             zero_file(fill, segment_bytes)?;
         } else {
             reserved?;
@@ -111,6 +113,7 @@ fn is_unsupported(error: &io::Error) -> bool {
 }
 
 fn read_at(file: &SegmentFile, into: &mut [u8], offset_bytes: u64) -> Result<(), LogError> {
+    let _timer = Watchdog::time_at(&file.path, Call::BulkRead);
     let read = file.file.read_exact_at(into, offset_bytes);
     read.map_err(|error| LogError::of_read("it", error))
 }
@@ -246,6 +249,11 @@ impl<D: Disk> Segments<D> {
         };
         zero_file(write, self.geometry.segment_bytes)?;
         sync()
+    }
+
+    /// The volume's watchdog, or one of its own for a log outside a member's volume.
+    pub fn watchdog(&self) -> Arc<Watchdog> {
+        Watchdog::of(&self.files[0].path).unwrap_or_default()
     }
 
     /// Durably records that this frame is synced. `mark` is a one-sector frame.

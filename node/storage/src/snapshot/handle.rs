@@ -97,7 +97,7 @@ impl SnapshotHandle {
     ) -> io::Result<SnapshotHandle> {
         let file = open_shared(path)?;
         let checked = match verification {
-            Verification::Full => verify(&file)?,
+            Verification::Full => verify(&file, path)?,
             Verification::HeaderOnly => peek(&file)?,
         };
         checked.header.check_identity(identity)?;

@@ -126,7 +126,7 @@ impl NewFile {
         advise(file.file(), Advice::DontNeed)?;
         // Read-ahead would put megabytes in front of the log's next sync.
         advise(file.file(), Advice::Random)?;
-        let read = Crc32cReader::new(FileAt::new(file.file()));
+        let read = Crc32cReader::new(FileAt::timed(file.file(), file.path()));
         let mut read = io::BufReader::with_capacity(BLOCK_BYTES, read);
         io::copy(&mut read, &mut io::sink())?;
         if read.get_ref().crc32c() != self.checksum {

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::ops::Deref;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::thread;
 
@@ -18,6 +19,7 @@ use super::format::{
 };
 use super::{SnapshotHandle, corrupt};
 use crate::files::bail_corrupt;
+use crate::watchdog::{Call, Watchdog};
 use state::State;
 use state::data::Loader;
 use state::format::RowCounts;
@@ -30,17 +32,32 @@ const BLOCKS_AHEAD: usize = 4;
 pub struct FileAt<F> {
     file: F,
     offset: u64,
+    watchdog: Option<Arc<Watchdog>>,
 }
 
 impl<F> FileAt<F> {
     pub fn new(file: F) -> FileAt<F> {
-        FileAt { file, offset: 0 }
+        FileAt {
+            file,
+            offset: 0,
+            watchdog: None,
+        }
+    }
+
+    /// For reads that a start, an install or a checkpoint waits for.
+    pub fn timed(file: F, path: &Path) -> FileAt<F> {
+        FileAt {
+            watchdog: Watchdog::of(path),
+            ..FileAt::new(file)
+        }
     }
 }
 
 impl<F: Deref<Target = File>> Read for FileAt<F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let timer = self.watchdog.as_ref().map(|it| it.time(Call::BulkRead));
         let read = self.file.read_at(buffer, self.offset)?;
+        drop(timer);
         self.offset += read as u64;
         crate::pacing::pace(read);
         Ok(read)
@@ -55,9 +72,9 @@ pub struct Checked {
 
 /// Checks that the file is complete and unchanged, without decoding its rows. Read-ahead is off, so that a
 /// sync of another file waits for one small read and not for megabytes.
-pub fn verify(file: &File) -> io::Result<Checked> {
+pub fn verify(file: &File, path: &Path) -> io::Result<Checked> {
     advise(file, Advice::Random)?;
-    let checked = Blocks::begin(FileAt::new(file)).and_then(|mut blocks| {
+    let checked = Blocks::begin(FileAt::timed(file, path)).and_then(|mut blocks| {
         while blocks.next()?.is_some() {}
         blocks.end(None)
     });
@@ -116,7 +133,7 @@ pub(crate) fn loader(header: &Header, limits: Limits) -> io::Result<Loader> {
 
 /// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
 pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
-    let blocks = Blocks::begin(FileAt::new(&*handle.file))?;
+    let blocks = Blocks::begin(FileAt::timed(&*handle.file, &handle.path))?;
     let mut loader = loader(&blocks.header, limits)?;
     let mut payload_offsets = PayloadOffsets::default();
     let checked = blocks.each(|record, offset| {

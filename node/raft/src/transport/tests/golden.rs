@@ -160,6 +160,12 @@ fn raft_messages_keep_their_bytes() {
         },
         "ac0203",
     );
+    let recovered = Progress {
+        applied_index: 300,
+        disk: DiskReport::Recovered,
+    };
+    golden(recovered.for_version(3), "ac0203");
+    golden(recovered.for_version(4), "ac0204");
     golden(DeltaWanted { after_seq: 300 }, "ac02");
     golden(
         VoteArgs {
@@ -256,6 +262,7 @@ fn tags_keep_their_numbers() {
         (Tag::SnapshotBusy, 34),
         (Tag::SnapshotDone, 35),
         (Tag::SnapshotFailed, 36),
+        (Tag::SnapshotAdvanced, 39),
     ];
     for (tag, number) in tags {
         assert_eq!(tag as u8, number, "{tag:?}");

@@ -14,7 +14,7 @@ use openraft::raft::{
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -286,6 +286,10 @@ pub struct MemorySink {
     pub slow: Mutex<Duration>,
     /// The chunk, counted from 1, that fails.
     pub fails_at: AtomicUsize,
+    /// `finish` waits while the test holds it.
+    pub finishing: tokio::sync::Mutex<()>,
+    /// What `work_done` returns, and how often it was called.
+    pub work: watch::Sender<(u64, usize)>,
 }
 
 impl SnapshotSink for MemorySink {
@@ -323,9 +327,15 @@ impl SnapshotSink for MemorySink {
     }
 
     fn finish(&self, transfer: (String, u64)) -> io::Result<Bytes> {
+        drop(self.finishing.blocking_lock());
         let part = self.parts.lock().unwrap().remove(&transfer.0).unwrap();
         assert_eq!(part.len() as u64, transfer.1);
         Ok(part.into())
+    }
+
+    fn work_done(&self) -> u64 {
+        self.work.send_modify(|(_, calls)| *calls += 1);
+        self.work.borrow().0
     }
 }
 

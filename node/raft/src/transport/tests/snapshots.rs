@@ -60,6 +60,33 @@ async fn a_snapshot_transfer_may_outlast_the_chunk_timeout() {
 }
 
 #[tokio::test]
+async fn an_install_advances_by_the_receivers_work_and_not_by_its_keep_alives() {
+    let (leader, follower) = pair(options()).await;
+    let mut factory = leader.factory();
+    let mut client = factory.new_snapshot_client(id(2), &follower.name).await;
+    let (cancel, option) = (std::future::pending(), RPCOption::new(SOON));
+    let sent = client.full_snapshot(vote(1, 1), snapshot_of(&data(0)), cancel, option);
+    let sink = &follower.raft.sink;
+    let hung = sink.finishing.lock().await;
+    let advanced_at = || leader.peers.lagging().transfers(id(2)).advanced_at;
+    let observed = async {
+        let mut work = sink.work.subscribe();
+        drop(work.wait_for(|(_, calls)| *calls >= 1).await);
+        let stored_at = advanced_at();
+        // The first keep-alive has had a second to arrive.
+        drop(work.wait_for(|(_, calls)| *calls >= 3).await);
+        assert_eq!(advanced_at(), stored_at);
+        sink.work.send_modify(|(done, _)| *done += 1);
+        while advanced_at() == stored_at {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        drop(hung);
+    };
+    let both = timeout(SOON, async { tokio::join!(sent, observed) }).await;
+    both.expect("the work is reported").0.unwrap();
+}
+
+#[tokio::test]
 async fn an_interrupted_transfer_resumes_where_it_stopped() {
     let (leader, follower) = pair(options()).await;
     follower.raft.sink.fails_at.store(4, Ordering::SeqCst);
