@@ -12,7 +12,7 @@ use storage::types::MemberId;
 
 /// A follower is caught up if it has flushed and applied what was committed this long ago.
 const LAG_MAX: Duration = Duration::from_secs(1);
-/// A follower that lags for less time than this needs nobody's attention.
+/// A follower that lags for less time than this needs nobody's attention. One that lags by less throttles nobody.
 const BRIEF_FOR: Duration = Duration::from_secs(10);
 /// Nothing is throttled for a follower that has stored nothing for this long.
 const ACTIVE_FOR: Duration = Duration::from_secs(5);
@@ -74,6 +74,8 @@ struct Behind {
     index: u64,
     installs_before: u32,
     round: u32,
+    /// Latency alone causes a small lag, which less load would not remove.
+    may_throttle: bool,
     /// How long the follower has replayed the log in this phase, and how many entries it lacked before.
     replay: (Duration, u64),
 }
@@ -97,8 +99,10 @@ impl Follower {
             index,
             installs_before: transfers.installs,
             round: 0,
+            may_throttle: false,
             replay: (Duration::ZERO, lacking),
         });
+        behind.may_throttle = transfers.attempt.is_some() || seen.lag(commits, now) >= BRIEF_FOR;
         if std::mem::replace(&mut behind.index, index) < index {
             behind.advanced_at = now;
         }
@@ -135,8 +139,8 @@ impl Follower {
         headroom_bytes: Option<u64>,
         now: Instant,
     ) -> Option<u64> {
-        let is_active =
-            now < self.behind.as_ref()?.advanced_at + ACTIVE_FOR && problem(seen, now).is_none();
+        let behind = self.behind.as_ref().filter(|it| it.may_throttle)?;
+        let is_active = now < behind.advanced_at + ACTIVE_FOR && problem(seen, now).is_none();
         self.throttle
             .rate_limit(log_bytes, headroom_bytes)
             .filter(|_| is_active)
@@ -156,7 +160,7 @@ impl Follower {
             CatchUpState::Blocked
         } else if self.throttle.is_too_slow() {
             CatchUpState::TooSlow
-        } else if self.throttle.is_on() {
+        } else if self.throttle.is_on() && behind.may_throttle {
             CatchUpState::Throttling
         } else {
             CatchUpState::Progressing

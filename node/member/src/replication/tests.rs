@@ -160,8 +160,55 @@ fn nothing_is_throttled_for_a_follower_that_it_cannot_help() {
 #[test]
 fn lag_that_does_not_fall_for_a_minute_is_throttled() {
     let mut leader = Leader::new();
-    let states = [59, 2, 60, 60].map(|seconds| leader.replay(seconds, 5_000).unwrap());
+    let states = [59, 2, 60, 60].map(|seconds| leader.replay(seconds, 15_000).unwrap());
     assert_eq!(states, [Progressing, Throttling, Throttling, TooSlow]);
+}
+
+#[test]
+fn a_follower_that_lags_by_under_ten_seconds_throttles_nobody() {
+    let mut leader = Leader::new();
+    for _ in 0..600 {
+        assert_ne!(leader.replay(1, 9_000), Some(Throttling));
+        assert_eq!(leader.limit(None), None);
+    }
+    let mut leader = Leader::new();
+    assert_eq!(leader.replay(61, 15_000), Some(Throttling));
+    assert_eq!(leader.replay(1, 9_000), Some(Progressing));
+    assert_eq!(leader.limit(None), None);
+}
+
+#[test]
+fn a_follower_with_a_stalled_disk_is_advancing_while_it_loads_or_replays() {
+    let mut leader = Leader::new();
+    leader.seen.is_stalled = true;
+    let is_advancing = |it: &Leader| {
+        let catch_up = (it.follower).catch_up(MemberId(2), &it.seen, &it.commits, it.now);
+        catch_up.unwrap().advancing
+    };
+    assert_eq!(leader.rounds([100]), [Blocked]);
+    assert!(is_advancing(&leader));
+    leader.replay(100, 50_000);
+    assert!(is_advancing(&leader));
+    leader.run(30, |_, _, _| {});
+    assert!(!is_advancing(&leader));
+    leader.replay(1, 0);
+    assert!(leader.seen.has_no_lag(&leader.commits, leader.now) && !leader.is_caught_up());
+}
+
+#[test]
+fn only_entries_that_wait_without_any_commit_count_towards_a_stall() {
+    let (mut term, now) = (Term::default(), Instant::now());
+    for (committed, is_waiting, expected_seconds) in [
+        (5, false, 0),
+        (5, true, 40),
+        (5, true, 80),
+        (5, false, 0),
+        (5, true, 40),
+        (6, true, 39),
+    ] {
+        (0..4 * 40).for_each(|_| term.record_commit(committed, is_waiting, now));
+        assert_eq!(term.waited.as_secs(), expected_seconds);
+    }
 }
 
 #[test]
