@@ -68,6 +68,8 @@ struct Shared {
     /// Also aborts it, while an install waits for `snapshot_lock`.
     is_superseded: AtomicBool,
     superseded: Notify,
+    /// Until the next checkpoint, which is then taken even of an unchanged state.
+    is_checkpoint_damaged: AtomicBool,
     /// Whether the spill thread has a job that it has not started.
     is_spill_queued: AtomicBool,
     progress: watch::Sender<Progress>,
@@ -133,6 +135,7 @@ impl SharedState {
                 is_closing: AtomicBool::default(),
                 is_superseded: AtomicBool::default(),
                 superseded: Notify::new(),
+                is_checkpoint_damaged: AtomicBool::default(),
                 is_spill_queued: AtomicBool::default(),
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),

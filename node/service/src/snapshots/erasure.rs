@@ -71,6 +71,8 @@ impl Job {
             generation: self.log.generations().end - 1,
             index: self.log.last().ok_or(SnapshotError::NothingApplied)?.index,
         };
+        // A quiet store ends up with one checkpoint and no log, so only memory has another copy of its rows.
+        self.store.verify_checkpoint().await?;
         self.due_since.get_or_insert_with(Instant::now);
         self.snapshot_while_purging(trigger, None).await?;
         let verified = self.store.snapshots().positions();

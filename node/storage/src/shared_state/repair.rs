@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::LogIdOptionExt;
@@ -39,8 +40,13 @@ impl SharedState {
         local_copy == Some(LocalCopy::Missing)
     }
 
-    /// Whether all damage has been dealt with, but the newest checkpoint may still refer to it.
+    /// Whether a checkpoint is due even if the state is unchanged.
     pub fn needs_checkpoint(&self) -> bool {
+        self.shared.is_checkpoint_damaged.load(Ordering::Relaxed) || self.has_resolved_damage()
+    }
+
+    /// Whether all damage has been dealt with, but the newest checkpoint may still refer to it.
+    pub(super) fn has_resolved_damage(&self) -> bool {
         self.base().is_some_and(|base| {
             let findings = base.damage.lock();
             findings.needs_checkpoint && findings.seqs().next().is_none()

@@ -47,6 +47,22 @@ impl SharedState {
         taken
     }
 
+    /// Reads the newest checkpoint again. If it is damaged, the next `take_snapshot` replaces it from memory.
+    pub async fn verify_checkpoint(&self) -> io::Result<()> {
+        let _alone = self.lock_snapshots().await?;
+        let shared = self.shared.clone();
+        let verify = move || {
+            if let Some(newest) = shared.snapshots.newest()
+                && !newest.is_intact()?
+            {
+                tracing::warn!(path = %newest.path().display(), "the checkpoint is damaged; rewriting it");
+                shared.is_checkpoint_damaged.store(true, Ordering::Relaxed);
+            }
+            Ok(())
+        };
+        self.snapshot_thread.run(verify).await
+    }
+
     /// Removes the snapshots and spills that may hold data which was deleted up to this entry. The newest snapshot must
     /// include the entry.
     pub async fn erase_before(&self, index: u64) -> io::Result<()> {
@@ -68,8 +84,8 @@ impl SharedState {
             return Ok(None);
         };
         let newest = self.shared.snapshots.newest().map(|it| it.position());
-        let is_needed = cleanup.is_none() && self.needs_checkpoint();
-        if cleanup.is_none() && !is_needed && newest >= Some(frozen.position) {
+        let is_needed = cleanup.is_none() && self.has_resolved_damage();
+        if cleanup.is_none() && !self.needs_checkpoint() && newest >= Some(frozen.position) {
             return Ok(None);
         }
         let superseded = self.shared.superseded.notified();
@@ -93,6 +109,7 @@ impl SharedState {
             let written = shared.write(&frozen, payloads, cleanup)?;
             let published = shared.snapshots.publish(written)?;
             published.damage.lock().needs_checkpoint &= !is_needed;
+            shared.is_checkpoint_damaged.store(false, Ordering::Relaxed);
             let unneeded = shared.data_mut().payloads.rebase(published.clone());
             if let Some(Err(error)) = unneeded.map(Cold::discard) {
                 tracing::warn!(%error, "cannot remove spilled payloads gradually");

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use host::os::{Advice, advise};
 
 use super::format::{Kind, Record};
-use super::read::{Blocks, FileAt, peek};
+use super::read::{Blocks, FileAt, peek, verify};
 use super::{NewFile, SnapshotHandle, list, payload_files};
 use crate::files::{WritableFile, corrupt, if_exists, is_damage, sync_directory};
 use crate::identity::Lineage;
@@ -137,6 +137,18 @@ impl SnapshotHandle {
             )?;
         }
         Ok(())
+    }
+
+    /// Reads the file from the disk again, without its payload files, and returns whether it is unchanged.
+    pub(crate) fn is_intact(&self) -> io::Result<bool> {
+        let Some(file) = if_exists(File::open(&self.path))? else {
+            return Ok(false);
+        };
+        advise(&file, Advice::DontNeed)?;
+        match verify(&file, &self.path) {
+            Err(error) if is_damage(&error) => Ok(false),
+            checked => Ok(checked?.id == self.id),
+        }
     }
 
     /// Makes the next reads of payloads come from the disk.

@@ -21,6 +21,7 @@ use state::testing::records::{delete, put, write};
 use state::testing::{id, name};
 use storage::files::paths_in;
 use storage::replica::Replica;
+use storage::snapshot::SnapshotHandle;
 
 const SECRETS: [&str; 3] = ["secret-payload", "secret-result", "secret-record"];
 const KEPT: &str = "kept-payload";
@@ -206,6 +207,28 @@ async fn deleted_data_leaves_every_volume_of_a_quiet_store_within_a_day() {
     rig.cluster.stop(leader.map_or(1, |(n, _)| *n)).await;
     let leader = rig.cluster.serving_leader().await;
     assert!(rig.cluster.view(leader, "kept").is_some());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_checkpoint_of_a_quiet_store_is_rewritten_if_it_is_damaged() {
+    let mut rig = Rig::start(1).await;
+    rig.create("kept", KEPT.into()).await;
+    rig.pass_hours(9).await;
+    let store = rig.jobs[0].store.clone();
+    let only = store.snapshots().newest().unwrap();
+    let flip_a_bit = |path: &Path| {
+        let mut bytes = fs::read(path).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(path, bytes)
+    };
+    for damage in [flip_a_bit, |path: &Path| fs::remove_file(path)] {
+        assert_eq!(store.snapshots().positions(), [only.position()]);
+        damage(only.path()).unwrap();
+        rig.pass_hours(4).await;
+        SnapshotHandle::open(only.path(), store.snapshots().identity()).unwrap();
+        assert!(!store.needs_checkpoint());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
