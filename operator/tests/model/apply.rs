@@ -5,15 +5,10 @@ use operator::actions::{
     Singleton, VolumeAction,
 };
 use operator::world::{Guard, Observed, StartMode, VersionedRef};
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use crate::world::server::{CLUSTER, Response, found};
-use crate::world::{self, World, m};
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{Method, Uri};
+use crate::world::server::{CLUSTER, Request, Server};
+use crate::world::{World, m};
 use crds::names::label;
 use crds::{MemberId, TaskStoreCluster};
 use operator::apply::{Scope, apply};
@@ -28,67 +23,10 @@ const VOLUMES: &str = "/api/v1/namespaces/shop/persistentvolumeclaims";
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
 const ENSURE_CA: [Action; 1] = [Action::Certificate(CertificateAction::EnsureAuthority)];
 
-#[derive(Clone, Default)]
-struct Server {
-    objects: Arc<Mutex<BTreeMap<String, Value>>>,
-    /// Method, path and body of every request that changes something.
-    writes: Arc<Mutex<Vec<(String, Value)>>>,
-    /// Whether somebody else changes the cluster right after the first write.
-    is_overtaken: Arc<AtomicBool>,
-}
-
-impl Server {
-    fn put(&self, path: &str, object: Value) {
-        self.objects.lock().unwrap().insert(path.into(), object);
-    }
-
-    fn writes_to(&self, start: &str) -> Vec<(String, Value)> {
-        let writes = self.writes.lock().unwrap();
-        writes
-            .iter()
-            .filter(|(what, _)| what.starts_with(start))
-            .cloned()
-            .collect()
-    }
-}
-
-async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
-    let mut objects = server.objects.lock().unwrap();
-    let mut path = uri.path().to_owned();
-    let sent: Value = serde_json::from_slice(&body).unwrap_or_default();
-    if method != Method::GET {
-        let mut writes = server.writes.lock().unwrap();
-        writes.push((format!("{method} {path}"), sent.clone()));
-        if server.is_overtaken.load(Ordering::Relaxed)
-            && let Some(cluster) = objects.get_mut(CLUSTER)
-        {
-            cluster["metadata"]["resourceVersion"] = json!("later");
-        }
-    }
-    if method == Method::POST {
-        path = format!("{path}/{}", sent["metadata"]["name"].as_str().unwrap());
-    }
-    found(match method {
-        Method::POST | Method::PUT => {
-            objects.insert(path, sent.clone());
-            Some(sent)
-        }
-        Method::DELETE => objects.remove(&path),
-        _ => objects.get(&path).cloned(),
-    })
-}
-
-async fn serve() -> (Server, Context) {
+async fn serve() -> (Server, Arc<Context>) {
     let server = Server::default();
-    let ctx = operator_at(&server).await;
+    let ctx = server.operator().await;
     (server, ctx)
-}
-
-async fn operator_at(server: &Server) -> Context {
-    let router = axum::Router::new()
-        .fallback(respond)
-        .with_state(server.clone());
-    world::server::context(router).await
 }
 
 fn running() -> (TaskStoreCluster, Observed) {
@@ -96,7 +34,7 @@ fn running() -> (TaskStoreCluster, Observed) {
 }
 
 /// Like `serve`, with a running cluster that the server holds.
-async fn serve_running() -> (Server, Context, TaskStoreCluster, Observed) {
+async fn serve_running() -> (Server, Arc<Context>, TaskStoreCluster, Observed) {
     let ((server, ctx), (cluster, observed)) = (serve().await, running());
     server.put(CLUSTER, json!(cluster));
     (server, ctx, cluster, observed)
@@ -200,7 +138,12 @@ async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
 #[tokio::test]
 async fn apply_stops_once_the_cluster_object_has_changed() {
     let (server, ctx, cluster, observed) = serve_running().await;
-    server.is_overtaken.store(true, Ordering::Relaxed);
+    server.intercept(|request, objects| {
+        if !request.line.starts_with("GET") {
+            objects.get_mut(CLUSTER)?["metadata"]["resourceVersion"] = json!("later");
+        }
+        None
+    });
     let actions = [
         Action::Object(ObjectAction::Create(Singleton::ServiceAccount)),
         Action::Member(MemberAction::TransferLeader(guard(), m(2))),
@@ -209,7 +152,7 @@ async fn apply_stops_once_the_cluster_object_has_changed() {
     let rejected = apply(&scope, &actions).await;
     assert_stale(&rejected, "recheck cluster");
     let accounts = "POST /api/v1/namespaces/shop/serviceaccounts";
-    assert_eq!(server.writes_to(accounts).len(), 1, "before that");
+    assert_eq!(server.requests(accounts).len(), 1, "before that");
 }
 
 #[tokio::test]
@@ -229,7 +172,7 @@ async fn a_leftover_ca_config_map_is_adopted_but_a_foreign_one_is_not() {
         server.put(CLUSTER, json!(cluster));
         let scope = Scope::new(&ctx, &cluster, &observed);
         let done = apply(&scope, &ENSURE_CA).await;
-        let found = server.objects.lock().unwrap()[path].clone();
+        let found = server.get(path);
         match done {
             Ok(()) => assert!(is_ours && found["metadata"]["annotations"].is_object()),
             Err(Error::NameTaken { .. }) => assert!(!is_ours && found["data"]["ca.crt"] == "old"),
@@ -249,26 +192,22 @@ async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
     server.put(CLUSTER, json!(cluster));
     let scope = Scope::new(&ctx, &cluster, &observed);
     apply(&scope, &ENSURE_CA).await.unwrap();
-    assert_eq!(server.writes_to(&format!("POST {SECRETS}")).len(), 1);
+    assert_eq!(server.requests(&format!("POST {SECRETS}")).len(), 1);
 }
 
 /// Returns the CAs that an operator knows, and the bundle in the Secret of m1.
 fn trusted(server: &Server, operator: &Context) -> (Vec<String>, String) {
     let key = ("shop".to_owned(), "demo".to_owned());
     let known = operator.memory(&key, |memory| memory.credentials.authority.clone());
-    let objects = server.objects.lock().unwrap();
-    let secret = objects.get(&format!("{SECRETS}/demo-1-1-tls")).cloned();
-    let secret = secret.map(|secret| secret["data"]["ca.crt"].to_string());
-    (
-        known.expect("it is known").bundle,
-        secret.unwrap_or_default(),
-    )
+    let secret = server.get(&format!("{SECRETS}/demo-1-1-tls"));
+    let stored = secret["data"]["ca.crt"].to_string();
+    (known.expect("it is known").bundle, stored)
 }
 
 #[tokio::test]
 async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca() {
     let (server, one) = serve().await;
-    let other = operator_at(&server).await;
+    let other = server.operator().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
     let (ours, theirs) = (
@@ -313,7 +252,7 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
     apply(&ours, &issue).await.unwrap();
     assert_eq!(trusted(&server, &one), (last, stored), "it is as good");
     let path = "/api/v1/namespaces/shop/configmaps/demo-ca";
-    let published = server.objects.lock().unwrap()[path]["data"]["ca.crt"].to_string();
+    let published = server.get(path)["data"]["ca.crt"].to_string();
     assert_eq!(published.matches("BEGIN CERTIFICATE").count(), 1);
 }
 
@@ -328,15 +267,15 @@ async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
         json!({"metadata": {"name": "demo-1-2-tls", "uid": "s-1"}}),
     );
     apply(&scope, &action).await.unwrap();
-    assert_eq!(server.writes_to("DELETE"), [], "somebody else's stays");
+    assert_eq!(server.requests("DELETE"), [], "somebody else's stays");
 
     let labels = json!({"taskstore.dev/cluster": "demo"});
     let ours = json!({"metadata": {"name": "demo-1-2-tls", "uid": "s-2", "labels": labels}});
     server.put(&path, ours);
     apply(&scope, &action).await.unwrap();
-    let deletes = server.writes_to("DELETE");
+    let deletes = server.requests("DELETE");
     assert_eq!(deletes.len(), 1);
-    assert_eq!(deletes[0].1["preconditions"]["uid"], "s-2");
+    assert_eq!(deletes[0].body["preconditions"]["uid"], "s-2");
 }
 
 fn image_of_m1(impact: Impact) -> Action {
@@ -401,12 +340,12 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
         is_rejected(apply(&scope, &change).await),
         "the budget is open"
     );
-    assert_eq!(server.writes_to("PATCH"), []);
+    assert_eq!(server.requests("PATCH"), []);
 
     server.put(BUDGET, budget(&cluster, 3));
     server.put(&format!("{PODS}/demo-1-1"), json!({"metadata": {}}));
     apply(&scope, &change).await.unwrap();
-    let patches = server.writes_to(&format!("PATCH {PODS}/demo-1-1"));
+    let patches = server.requests(&format!("PATCH {PODS}/demo-1-1"));
     let metadata = json!({
         "resourceVersion": "1",
         "annotations": {
@@ -415,9 +354,9 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
             "taskstore.dev/replaced-image": "taskstore:1",
         },
     });
-    assert_eq!(patches[0].1["metadata"], metadata);
+    assert_eq!(patches[0].body["metadata"], metadata);
     assert_eq!(
-        patches[0].1["spec"],
+        patches[0].body["spec"],
         json!({"containers": [{"name": "taskstore", "image": "taskstore:2"}]})
     );
 }
@@ -437,13 +376,13 @@ async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
     ))];
     let outcome = apply(&scope, &change).await;
     assert!(matches!(outcome, Err(Error::Stale { .. })), "{outcome:?}");
-    assert_eq!(server.writes_to("DELETE"), []);
+    assert_eq!(server.requests("DELETE"), []);
 
     server.put(CLUSTER, json!(cluster));
     apply(&scope, &change).await.unwrap();
-    let deletes = server.writes_to("DELETE");
+    let deletes = server.requests("DELETE");
     let preconditions = json!({"uid": "u", "resourceVersion": "7"});
-    assert_eq!(deletes[0].1["preconditions"], preconditions);
+    assert_eq!(deletes[0].body["preconditions"], preconditions);
 }
 
 #[tokio::test]
@@ -453,7 +392,7 @@ async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
     cluster.spec.recovery.accept_unconfirmed = vec![m(1), m(2)];
     server.put(CLUSTER, json!(cluster));
     let claim = "/api/v1/namespaces/shop/persistentvolumeclaims/demo-1-1";
-    server.put(claim, json!({"metadata": {}}));
+    server.put(claim, json!({"metadata": {"resourceVersion": "7"}}));
     let scope = Scope::new(&ctx, &cluster, &observed);
     let change = [Action::Volume(VolumeAction::Reassign(
         seen_m1("", "7"),
@@ -476,11 +415,11 @@ async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
             "{numbers:?}: {outcome:?}"
         );
     }
-    assert_eq!(server.writes_to("PATCH"), []);
+    assert_eq!(server.requests("PATCH"), []);
 
     server.put(PODS, left(&[2]));
     apply(&scope, &change).await.unwrap();
-    let patches = server.writes_to(&format!("PATCH {claim}"));
+    let patches = server.requests(&format!("PATCH {claim}"));
     let metadata = json!({
         "resourceVersion": "7",
         "labels": {
@@ -488,7 +427,7 @@ async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
             "taskstore.dev/member-id": MemberId::new(2, 4).to_string(),
         },
     });
-    assert_eq!(patches[0].1["metadata"], metadata);
+    assert_eq!(patches[0].body["metadata"], metadata);
 }
 
 #[tokio::test]
@@ -552,10 +491,10 @@ async fn a_pod_is_created_only_for_its_members_original_pvc() {
             "{wrong:?}: {outcome:?}"
         );
     }
-    assert_eq!(server.writes_to(&format!("POST {PODS}")), []);
+    assert_eq!(server.requests(&format!("POST {PODS}")), []);
     server.put(&format!("{VOLUMES}/demo-1-1"), volume);
     let _ = apply(&scope, &create).await;
-    assert_eq!(server.writes_to(&format!("POST {PODS}")).len(), 1);
+    assert_eq!(server.requests(&format!("POST {PODS}")).len(), 1);
 }
 
 const BACKUPS: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstorebackups";
@@ -584,6 +523,8 @@ fn caches(backup: &crds::TaskStoreBackup) -> operator::observe::Caches {
 async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
     let (server, ctx) = serve().await;
     let backup = backup("2026-11-25T12:00:00Z");
+    let path = format!("{BACKUPS}/one");
+    server.put(&path, json!(backup));
     let key = ("shop".to_owned(), "gone".to_owned());
     let fail_backups = async |backup: &crds::TaskStoreBackup, now: &str| {
         let now = now.parse().unwrap();
@@ -593,18 +534,18 @@ async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
     };
     let wait = fail_backups(&backup, "2026-11-25T12:00:20Z").await;
     assert_eq!(wait, Some(std::time::Duration::from_secs(40)));
-    assert_eq!(server.writes_to("PUT"), []);
+    assert_eq!(server.requests("PUT"), []);
 
     assert_eq!(fail_backups(&backup, "2026-11-25T12:01:00Z").await, None);
-    let writes = server.writes_to(&format!("PUT {BACKUPS}/one/status"));
-    let [(_, written)] = writes.as_slice() else {
+    let writes = server.requests(&format!("PUT {path}/status"));
+    let [Request { body: written, .. }] = writes.as_slice() else {
         panic!("{writes:?}");
     };
     assert_eq!(written["metadata"]["resourceVersion"], "7");
     assert_eq!(written["status"]["phase"], "Failed");
     let failed = serde_json::from_value(written.clone()).unwrap();
     assert_eq!(fail_backups(&failed, "2026-11-25T12:02:00Z").await, None);
-    assert_eq!(server.writes_to("PUT").len(), 1);
+    assert_eq!(server.requests("PUT").len(), 1);
 }
 
 #[tokio::test]
@@ -621,7 +562,7 @@ async fn a_backup_status_update_is_conditional_on_the_observed_version() {
         }),
         Action::Backup(BackupAction::UpdateStatus {
             name: "demo-i1-202611251200".into(),
-            version: "9".into(),
+            version: "1".into(),
             status: Box::new(status),
         }),
         Action::Backup(BackupAction::Delete {
@@ -630,12 +571,12 @@ async fn a_backup_status_update_is_conditional_on_the_observed_version() {
         }),
     ];
     apply(&scope, &actions).await.unwrap();
-    let created = server.writes_to(&format!("POST {BACKUPS}"));
-    assert_eq!(created[0].1["spec"], json!({"cluster": "demo"}));
-    assert!(created[0].1["metadata"]["ownerReferences"].is_null());
-    let noted = server.writes_to(&format!("PUT {BACKUPS}/demo-i1-202611251200/status"));
-    assert_eq!(noted[0].1["metadata"]["resourceVersion"], "9");
-    assert_eq!(noted[0].1["status"]["phase"], "Completed");
-    let deleted = server.writes_to(&format!("DELETE {BACKUPS}/old"));
-    assert_eq!(deleted[0].1["preconditions"]["uid"], "b-0");
+    let created = server.requests(&format!("POST {BACKUPS}"));
+    assert_eq!(created[0].body["spec"], json!({"cluster": "demo"}));
+    assert!(created[0].body["metadata"]["ownerReferences"].is_null());
+    let noted = server.requests(&format!("PUT {BACKUPS}/demo-i1-202611251200/status"));
+    assert_eq!(noted[0].body["metadata"]["resourceVersion"], "1");
+    assert_eq!(noted[0].body["status"]["phase"], "Completed");
+    let deleted = server.requests(&format!("DELETE {BACKUPS}/old"));
+    assert_eq!(deleted[0].body["preconditions"]["uid"], "b-0");
 }

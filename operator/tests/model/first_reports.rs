@@ -1,13 +1,9 @@
 //! Tests an operator that has just become leader, against a mock API server with a settled store.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
-use axum::{Json, Router};
-use crds::{MemberId, TaskStoreCluster, names};
+use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::authorities::Authorities;
@@ -18,33 +14,14 @@ use operator::observe::{Cache, Caches, observe};
 use operator::reconcile::reconcile;
 use operator::resources::{pod, secret};
 use operator::world::{Credentials, StartMode, key};
-use serde_json::{Value, to_value};
+use serde_json::json;
 
-use crate::world::server::{Response, found};
-use crate::world::{self, World, m};
+use crate::world::server::{CLUSTER, Server};
+use crate::world::{World, m};
 
+const CORE: &str = "/api/v1/namespaces/shop";
 /// A loopback address where nothing listens on a member's port.
 const UNREACHABLE: &str = "127.74.9.9";
-
-#[derive(Clone, Default)]
-struct Server {
-    /// The objects by the end of their path.
-    objects: Arc<BTreeMap<String, Value>>,
-    writes: Arc<Mutex<Vec<String>>>,
-}
-
-async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: String) -> Response {
-    if method != Method::GET {
-        let what = format!("{method} {}", uri.path());
-        server.writes.lock().unwrap().push(what);
-        let sent = serde_json::from_str(&body).unwrap_or_default();
-        return (StatusCode::OK, Json(sent));
-    }
-    let path = uri.path();
-    let mut objects = server.objects.iter();
-    let object = objects.find(|(end, _)| path.ends_with(end.as_str()));
-    found(object.map(|(_, object)| object.clone()))
-}
 
 fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Pod {
     let identity = pod::Identity {
@@ -69,39 +46,22 @@ fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Po
 async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<Context>, Caches) {
     let status = cluster.status.as_ref().unwrap();
     let id = status.identity.as_ref().unwrap().cluster_id.clone();
-    let name = cluster.metadata.name.as_deref().unwrap();
-    let mut objects = BTreeMap::from([(
-        format!("taskstoreclusters/{name}"),
-        to_value(cluster).unwrap(),
-    )]);
+    let server = Server::default();
+    server.put(CLUSTER, json!(cluster));
     if has_authority {
         let held = Authorities::one(authority(&id, jiff::Timestamp::now()).unwrap(), None);
         let key = secret::authority(cluster, &id, &held);
         let public = secret::ca_config_map(cluster, &held.bundle_pem());
-        objects.insert(
-            format!("secrets/{}", names::ca_secret(name)),
-            to_value(key).unwrap(),
-        );
-        objects.insert(
-            format!("configmaps/{}", names::ca_config_map(name)),
-            to_value(public).unwrap(),
-        );
+        server.put(&format!("{CORE}/secrets/demo-ca"), json!(key));
+        server.put(&format!("{CORE}/configmaps/demo-ca"), json!(public));
     }
-    let server = Server {
-        objects: Arc::new(objects),
-        ..Server::default()
-    };
-    let router = Router::new().fallback(respond).with_state(server.clone());
     let pods = [1, 2, 3].map(|number| running(cluster, &id, m(number)));
     let caches = Caches {
         pods: Cache::filled(pods),
         ..Caches::default()
     };
-    (
-        server,
-        Arc::new(world::server::context(router).await),
-        caches,
-    )
+    let context = server.operator().await;
+    (server, context, caches)
 }
 
 #[tokio::test]
@@ -110,7 +70,7 @@ async fn a_new_leader_writes_nothing_before_trying_each_member() {
     let (server, context, caches) = begun(&cluster, true).await;
     let reconcile_once = async || {
         let done = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
-        (done.is_ok(), server.writes.lock().unwrap().clone())
+        (done.is_ok(), server.writes())
     };
     assert_eq!(reconcile_once().await, (true, Vec::new()));
     while context.members.is_opening(&key(&cluster)) {
@@ -154,7 +114,7 @@ async fn a_terminating_cluster_gets_no_certificate_for_streams() {
     cluster.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::now()));
     let (server, context, caches) = begun(&cluster, false).await;
     let _ = reconcile(Arc::new(cluster), context, caches).await;
-    let writes = server.writes.lock().unwrap().clone();
-    let made = |write: &&String| !write.ends_with("/status");
+    let writes = server.writes();
+    let made = |write: &&String| !write.ends_with("/status?");
     assert_eq!(writes.iter().find(made), None);
 }

@@ -1,16 +1,11 @@
 //! Tests what `kubectl taskstore` prints about the model world.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-
-use crate::world::{World, m, server};
-use axum::extract::Query;
-use axum::http::Method;
-use axum::{Json, Router};
+use crate::world::server::{CLUSTER, Server};
+use crate::world::{World, m};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::plugin;
-use serde_json::{Value, json};
+use serde_json::json;
 use taskstore_wire::v1;
 
 fn planned(world: &World) -> String {
@@ -110,14 +105,9 @@ fn status_shows_the_operation_and_its_waits() {
 #[tokio::test]
 async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     let cluster = World::settled_with(3).cluster.expect("there is a cluster");
-    let patched = Arc::new(Mutex::new(None));
-    let (seen, response) = (patched.clone(), cluster.clone());
-    let patch = move |method: Method, query: Query<BTreeMap<String, String>>, body: Json<Value>| {
-        *seen.lock().unwrap() = Some((method, query.0, body.0));
-        std::future::ready(Json(response))
-    };
-    let config = server::config(Router::new().fallback(patch)).await;
-    let client = kube::Client::try_from(config).expect("a client");
+    let server = Server::default();
+    server.put(CLUSTER, json!(cluster));
+    let client = server.operator().await.client.clone();
     let mut session = plugin::Session { client, cluster };
     let at = |text: &str| text.parse::<Timestamp>().expect("a time");
     let now = at("2026-03-01T09:00:00.9Z");
@@ -130,17 +120,16 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     ];
     for (last, wanted) in rows {
         session.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
+        server.forget_requests();
         let output = plugin::restart::run(&session, now).await;
         let output = output.expect("the object was patched");
         let wait = "kubectl wait taskstorecluster/demo --namespace shop";
         assert!(output.contains(wait), "{output}");
-        let sent = patched.lock().unwrap().take();
-        let (method, query, change) = sent.expect("a request");
-        assert_eq!(method, Method::PATCH);
-        assert_eq!(change, json!({"spec": {"restartedAt": wanted}}));
+        let patch = &server.requests(&format!("PATCH {CLUSTER}?"))[0];
+        assert_eq!(patch.body, json!({"spec": {"restartedAt": wanted}}));
         // Flux undoes what field managers have set whose names begin like this.
         let undone = ["kubectl", "before-first-apply", "flux", "helm"];
-        let manager = &query["fieldManager"];
+        let (_, manager) = patch.line.split_once("fieldManager=").unwrap();
         let is_undone = undone.iter().any(|name| manager.starts_with(name));
         assert!(!is_undone, "{manager}");
     }

@@ -2,15 +2,10 @@
 
 mod environment;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
-use axum::{Json, Router};
 use crds::conditions::get;
 use crds::names::{annotation, label};
 use crds::{ConditionType, TaskStoreCluster};
@@ -23,28 +18,18 @@ use operator::{certificates, orphans};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::world::World;
 use crate::world::fields::merge;
-use crate::world::server::{CLUSTER, Response, failed, found};
-use crate::world::{self, World};
+use crate::world::server::{CLUSTER, Server, failed, list};
 
 const CORE: &str = "/api/v1/namespaces/shop";
+const READ_SECRETS: &str = "GET /api/v1/namespaces/shop/secrets";
 /// A loopback address where nothing listens on a member's port.
 const UNREACHABLE: &str = "127.74.9.9";
 /// A priority class that does not exist.
 const WRONG_CLASS: &str = "hihg";
 /// An image that an admission policy forbids.
 const WRONG_IMAGE: &str = "elsewhere.example/taskstore:2";
-
-#[derive(Clone, Default)]
-struct Server {
-    objects: Arc<Mutex<BTreeMap<String, Value>>>,
-    /// Paths of the Secrets that were read.
-    secrets_read: Arc<Mutex<Vec<String>>>,
-    /// Whether somebody deletes all Secrets at the moment when a ConfigMap is created.
-    loses_secrets: Arc<AtomicBool>,
-    /// How many Gi of memory all pods together may request.
-    quota: Arc<Mutex<Option<u64>>>,
-}
 
 /// Returns how many Gi of memory a pod requests.
 fn memory(pod: &Value) -> u64 {
@@ -54,127 +39,20 @@ fn memory(pod: &Value) -> u64 {
     asked.sum()
 }
 
-async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
-    let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let path = uri.path();
-    let (path, is_status) = match path.strip_suffix("/status") {
-        Some(path) => (path.to_owned(), true),
-        None => (path.to_owned(), false),
-    };
-    let mut objects = server.objects.lock().unwrap();
-    let known = objects.get(&path).cloned();
-    if path.contains("/pods") && sent["spec"].to_string().contains(WRONG_IMAGE) {
-        return failed(403, "Forbidden", "a policy allows only our own registry");
-    }
-    let pods = objects.iter().filter(|(path, _)| path.contains("/pods/"));
-    let pods: Vec<&Value> = pods.map(|(_, pod)| pod).collect();
-    if path.ends_with("/pods") {
-        if method == Method::GET {
-            return (StatusCode::OK, Json(json!({"metadata": {}, "items": pods})));
-        }
-        let (asked, used) = (memory(&sent), pods.into_iter().map(memory).sum::<u64>());
-        let quota = *server.quota.lock().unwrap();
-        if let Some(quota) = quota.filter(|quota| used + asked > *quota) {
-            let words = format!(
-                "pods \"demo-0-0\" is forbidden: exceeded quota: team, requested: requests.memory={asked}Gi, \
-                 used: requests.memory={used}Gi, limited: requests.memory={quota}Gi"
-            );
-            return failed(403, "Forbidden", &words);
-        }
-    }
-    match (&method, known) {
-        (&Method::GET, known) => {
-            if path.contains("/secrets/") {
-                server.secrets_read.lock().unwrap().push(path);
-            }
-            found(known)
-        }
-        (&Method::POST, _) => {
-            if sent["spec"]["priorityClassName"] == WRONG_CLASS {
-                let words = format!("no PriorityClass with name {WRONG_CLASS} was found");
-                return failed(
-                    403,
-                    "Forbidden",
-                    &format!("pods \"demo-0-0\" is forbidden: {words}"),
-                );
-            }
-            let path = format!(
-                "{path}/{}",
-                sent["metadata"]["name"].as_str().unwrap_or("event")
-            );
-            if objects.contains_key(&path) {
-                return failed(409, "AlreadyExists", "it exists");
-            }
-            if path.contains("/configmaps/") && server.loses_secrets.swap(false, Ordering::Relaxed)
-            {
-                objects.retain(|path, _| !path.contains("/secrets/"));
-            }
-            if uri.query().is_some_and(|query| query.contains("dryRun")) {
-                return (StatusCode::OK, Json(sent));
-            }
-            server.put(&mut objects, path, sent)
-        }
-        (_, None) => found(None),
-        (&Method::DELETE, Some(known)) => {
-            objects.remove(&path);
-            (StatusCode::OK, Json(known))
-        }
-        (_, Some(known)) => {
-            let version = &sent["metadata"]["resourceVersion"];
-            if !version.is_null() && *version != known["metadata"]["resourceVersion"] {
-                return failed(409, "Conflict", "it has changed");
-            }
-            let mut next = known;
-            match (is_status, method) {
-                (true, _) => next["status"] = sent["status"].take(),
-                (false, Method::PATCH) => merge(&mut next, sent),
-                _ => {
-                    sent["metadata"]["uid"] = next["metadata"]["uid"].take();
-                    next = sent;
-                }
-            }
-            server.put(&mut objects, path, next)
-        }
-    }
-}
-
 impl Server {
-    fn put(
-        &self,
-        objects: &mut BTreeMap<String, Value>,
-        path: String,
-        mut object: Value,
-    ) -> Response {
-        let meta = &mut object["metadata"];
-        let version = meta["resourceVersion"]
-            .as_str()
-            .and_then(|known| known.parse().ok());
-        meta["resourceVersion"] = json!((version.unwrap_or(0_u64) + 1).to_string());
-        if meta["uid"].is_null() {
-            meta["uid"] = json!(format!("{path}-{}", fastrand::u64(..)));
-            meta["creationTimestamp"] = json!("2026-11-25T12:00:00Z");
-        }
-        objects.insert(path, object.clone());
-        (StatusCode::OK, Json(object))
-    }
-
     /// Begins with a settled store of three members, of which only the cluster, the volumes and the pods exist.
     fn with_store() -> Self {
         let server = Self::default();
         let cluster = World::settled_with(3).cluster.unwrap();
         let status = cluster.status.clone().unwrap();
         let cluster_id = status.identity.unwrap().cluster_id;
-        let mut objects = server.objects.lock().unwrap();
-        let mut put = |path: String, object: Value| _ = server.put(&mut objects, path, object);
         for member in &status.members {
             let uid = member.pvc_uid.as_deref().unwrap();
             let mut claim = json!(resources::pvc::build(&cluster, &cluster_id, member.id));
             claim["metadata"]["uid"] = json!(uid);
             claim["metadata"]["labels"][label::FORMATTED] = json!("true");
-            put(
-                format!("{CORE}/persistentvolumeclaims/{}", member.pod),
-                claim,
-            );
+            let path = format!("{CORE}/persistentvolumeclaims/{}", member.pod);
+            server.put(&path, claim);
             let identity = pod::Identity {
                 cluster_id: &cluster_id,
                 member: member.id,
@@ -192,29 +70,41 @@ impl Server {
             pod["status"] = json!({
                 "phase": "Running", "podIP": UNREACHABLE, "conditions": [{"type": "Ready", "status": "True"}],
             });
-            put(format!("{CORE}/pods/{}", member.pod), pod);
+            server.put(&format!("{CORE}/pods/{}", member.pod), pod);
         }
-        let mut cluster = json!(cluster);
-        cluster["metadata"]["resourceVersion"] = json!("1");
-        put(CLUSTER.into(), cluster);
-        drop(objects);
+        server.put(CLUSTER, json!(cluster));
         server
     }
 
-    async fn operator(&self) -> Arc<Context> {
-        let router = Router::new().fallback(respond).with_state(self.clone());
-        Arc::new(world::server::context(router).await)
+    /// Rejects the pods that contain `text`, as an admission policy would.
+    fn forbid_pods_with(&self, text: &'static str, message: String) {
+        self.intercept(move |request, _| {
+            let is_forbidden =
+                request.line.contains("/pods") && request.body["spec"].to_string().contains(text);
+            is_forbidden.then(|| failed(403, "Forbidden", &message))
+        });
+    }
+
+    /// Limits the Gi of memory that all pods together may request.
+    fn set_quota(&self, quota: u64) {
+        self.intercept(move |request, objects| {
+            let asked = memory(&request.body);
+            let used: u64 = list(objects, "pods").iter().map(memory).sum();
+            let message = format!(
+                "pods \"demo-0-0\" is forbidden: exceeded quota: team, requested: requests.memory={asked}Gi, \
+                 used: requests.memory={used}Gi, limited: requests.memory={quota}Gi"
+            );
+            let is_new_pod = request.line.starts_with(&format!("POST {CORE}/pods"));
+            (is_new_pod && used + asked > quota).then(|| failed(403, "Forbidden", &message))
+        });
     }
 
     fn cached<K: DeserializeOwned + ClusterObject, P: Clone + From<K>>(
         &self,
         kind: &str,
     ) -> Cache<P> {
-        let objects = self.objects.lock().unwrap();
-        let found = objects
-            .iter()
-            .filter(|(path, _)| path.contains(&format!("/{kind}/")));
-        let found = found.map(|(_, object)| serde_json::from_value::<K>(object.clone()).unwrap());
+        let found = list(&self.objects(), kind).into_iter();
+        let found = found.map(|object| serde_json::from_value::<K>(object).unwrap());
         Cache::filled(found.collect::<Vec<_>>())
     }
 
@@ -238,39 +128,20 @@ impl Server {
         serde_json::from_value(self.get(CLUSTER)).unwrap()
     }
 
-    fn get(&self, path: &str) -> Value {
-        self.objects
-            .lock()
-            .unwrap()
-            .get(path)
-            .cloned()
-            .unwrap_or_default()
-    }
-
-    fn edit(&self, change: impl FnOnce(&mut Value)) {
-        let mut objects = self.objects.lock().unwrap();
-        let mut cluster = objects[CLUSTER].clone();
-        change(&mut cluster);
-        let _ = self.put(&mut objects, CLUSTER.into(), cluster);
-    }
-
     /// Returns the paths of all objects but events.
     fn names(&self) -> BTreeSet<String> {
-        let objects = self.objects.lock().unwrap();
+        let objects = self.objects();
         let lasting = objects.keys().filter(|path| !path.contains("/events/"));
         lasting.cloned().collect()
     }
 
     fn delete(&self, is_lost: impl Fn(&str) -> bool) {
-        self.objects
-            .lock()
-            .unwrap()
-            .retain(|path, _| !is_lost(path));
+        self.objects().retain(|path, _| !is_lost(path));
     }
 
     /// Sets a field of the spec, which makes it the next generation.
     fn set(&self, field: &str, value: Value) {
-        self.edit(|cluster| {
+        self.edit(CLUSTER, |cluster| {
             cluster["spec"][field] = value;
             let generation = &mut cluster["metadata"]["generation"];
             *generation = json!(generation.as_i64().unwrap() + 1);
@@ -287,7 +158,7 @@ impl Server {
     /// Runs reconciles until they change nothing more.
     async fn settle(&self, operator: &Arc<Context>) {
         for _ in 0..50 {
-            let before = self.objects.lock().unwrap().clone();
+            let before = self.objects().clone();
             let cluster = Arc::new(self.cluster());
             let done = reconcile(cluster.clone(), operator.clone(), self.caches()).await;
             let is_opening = || operator.members.is_opening(&key(&cluster));
@@ -295,7 +166,7 @@ impl Server {
             while is_opening() {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
-            if !was_opening && done.is_ok() && *self.objects.lock().unwrap() == before {
+            if !was_opening && done.is_ok() && *self.objects() == before {
                 return;
             }
         }
@@ -318,9 +189,9 @@ async fn deleted_objects_are_recreated_and_an_idle_store_reads_no_secret() {
         server.names(),
         server.get(&format!("{CORE}/configmaps/demo-ca")),
     );
-    server.secrets_read.lock().unwrap().clear();
+    server.forget_requests();
     server.settle(&operator).await;
-    assert_eq!(*server.secrets_read.lock().unwrap(), [""; 0]);
+    assert_eq!(server.requests(READ_SECRETS), []);
 
     server.delete(|path| path.contains("/secrets/") || path.contains("/configmaps/"));
     server.settle(&operator).await;
@@ -331,13 +202,22 @@ async fn deleted_objects_are_recreated_and_an_idle_store_reads_no_secret() {
     );
 
     // The Secrets go one after the other, while the operator looks at them.
-    server.loses_secrets.store(true, Ordering::Relaxed);
+    let mut are_lost = false;
+    server.intercept(move |request, objects| {
+        if !are_lost && request.line.starts_with(&format!("POST {CORE}/configmaps")) {
+            objects.retain(|path, _| !path.contains("/secrets/"));
+            are_lost = true;
+        }
+        None
+    });
     server.delete(|path| path.contains("/configmaps/"));
     server.settle(&operator).await;
     assert_eq!(server.names(), all);
 
     server.delete(|path| path.contains("/secrets/"));
-    server.edit(|cluster| cluster["metadata"]["annotations"] = json!({"look": "again"}));
+    server.edit(CLUSTER, |cluster| {
+        cluster["metadata"]["annotations"] = json!({"look": "again"})
+    });
     server.settle(&operator).await;
     assert_eq!(server.names(), all);
 }
@@ -414,7 +294,11 @@ async fn a_lost_pod_is_recreated_from_the_accepted_spec() {
     let server = Server::with_store();
     server.settle(&server.operator().await).await;
     let before = server.get(&format!("{CORE}/pods/demo-1-1"));
-    server.edit(|cluster| {
+    let message = format!(
+        "pods \"demo-0-0\" is forbidden: no PriorityClass with name {WRONG_CLASS} was found"
+    );
+    server.forbid_pods_with(WRONG_CLASS, message);
+    server.edit(CLUSTER, |cluster| {
         cluster["spec"]["scheduling"]["priorityClassName"] = json!(WRONG_CLASS);
         cluster["metadata"]["generation"] = json!(2);
     });
@@ -444,6 +328,7 @@ async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
     ] {
         let server = Server::with_store();
         let operator = server.operator().await;
+        server.forbid_pods_with(WRONG_IMAGE, "a policy allows only our own registry".into());
         server.set(field, good);
         // The pods are made again, so that they are those of the good spec.
         server.delete(|path| path.contains("/pods/"));
@@ -469,7 +354,7 @@ async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
         server.set("resources", asking(1));
         server.delete(|path| path.contains("/pods/"));
         server.settle(&operator).await;
-        *server.quota.lock().unwrap() = Some(quota);
+        server.set_quota(quota);
         server.set("resources", asking(raised));
         server.settle(&operator).await;
         let reported = server.rejection();
@@ -485,7 +370,7 @@ async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
         let expected = if fits { raised } else { 1 };
         assert_eq!(memory(&server.get(&lost)), expected, "{quota}");
 
-        *server.quota.lock().unwrap() = Some(3 * raised);
+        server.set_quota(3 * raised);
         server.settle(&operator).await;
         assert_eq!(server.rejection(), None, "the quota was raised");
     }
@@ -513,14 +398,11 @@ async fn user_metadata_on_the_ca_and_secrets_is_kept_without_extra_reads() {
     let noted =
         json!({"metadata": {"labels": {"team": "shop"}, "annotations": {"copy-to": "app"}}});
     for path in &paths {
-        merge(
-            server.objects.lock().unwrap().get_mut(path).unwrap(),
-            noted.clone(),
-        );
+        merge(server.objects().get_mut(path).unwrap(), noted.clone());
     }
-    server.secrets_read.lock().unwrap().clear();
+    server.forget_requests();
     server.settle(&operator).await;
-    assert_eq!(*server.secrets_read.lock().unwrap(), [""; 0]);
+    assert_eq!(server.requests(READ_SECRETS), []);
 
     let before = paths.each_ref().map(|path| server.get(path));
     server.set("tls", json!({"rotate": "now"}));
@@ -546,11 +428,7 @@ async fn the_published_ca_is_deleted_with_its_cluster_but_copies_are_kept() {
     );
     copy["metadata"]["namespace"] = json!("app");
     let elsewhere = "/api/v1/namespaces/app/configmaps/demo-ca";
-    server
-        .objects
-        .lock()
-        .unwrap()
-        .insert(elsewhere.into(), copy.clone());
+    server.put(elsewhere, copy.clone());
     // After `kubectl delete --cascade=orphan`, the pods remain, or only the Services of a hibernated cluster.
     for remaining in ["/pods/", "/services/"] {
         let gone = ("shop".to_owned(), "demo".to_owned());

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::Json;
-use axum::http::{Method, StatusCode, Uri};
 use crds::backup::{BackupPhase, TaskStoreBackupSpec};
 use crds::conditions::{self, State};
 use crds::destination::{Destination, Lineage};
@@ -19,7 +17,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::observe::objects;
 use operator::restores::{Found, Next, next, reconcile};
 use operator::world::Restore;
-use serde_json::{Value, json};
+use serde_json::json;
+
+use crate::world::server::{CLUSTER, Server};
 
 fn now() -> Timestamp {
     Timestamp::from_second(1_795_000_000).unwrap()
@@ -353,27 +353,15 @@ fn the_next_operator_resumes_after_a_crash_at_any_effect() {
 /// If the cluster was never created, nothing else reports the failure.
 #[tokio::test]
 async fn the_end_of_a_restore_into_a_new_cluster_is_an_event() {
-    let (event_tx, mut event_rx) = tokio::sync::mpsc::unbounded_channel();
-    let respond = async move |method: Method, uri: Uri, sent: Option<Json<Value>>| {
-        let sent = sent.map(|Json(sent)| sent).unwrap_or_default();
-        if method == Method::POST && uri.path().ends_with("/events") {
-            event_tx.send(sent.clone()).unwrap();
-        }
-        // A cluster of this name exists, but no restore has created it.
-        let found = match method {
-            Method::GET => json!(TaskStoreCluster::new(
-                "demo",
-                TaskStoreClusterSpec::default()
-            )),
-            _ => sent,
-        };
-        (StatusCode::OK, Json(found))
-    };
-    let router = axum::Router::new().fallback(respond);
-    let context = Arc::new(crate::world::server::context(router).await);
-    let restore = Arc::new(from_bucket());
-    reconcile(restore, context).await.unwrap();
-    let event = event_rx.recv().await.expect("the server runs");
+    let (server, restore) = (Server::default(), from_bucket());
+    let path = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstorerestores/r";
+    server.put(path, json!(restore));
+    // A cluster of this name exists, but no restore has created it.
+    let cluster = TaskStoreCluster::new("demo", TaskStoreClusterSpec::default());
+    server.put(CLUSTER, json!(cluster));
+    let context = server.operator().await;
+    reconcile(Arc::new(restore), context).await.unwrap();
+    let event = server.first_request("POST /apis/events.k8s.io").await.body;
     let words = ["reason", "type"].map(|field| event[field].as_str().unwrap().to_owned());
     assert_eq!(words, ["FailRestore", "Warning"]);
     assert_eq!(event["regarding"]["name"], "r");

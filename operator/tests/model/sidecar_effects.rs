@@ -1,18 +1,12 @@
-//! Runs effects of sidecar mode against an API server that only stores objects: the dry run of a template, and
-//! patches of images.
+//! Runs effects of sidecar mode against a mock API server: the dry run of a template, and patches of images.
 
 use operator::actions::{Action, Impact, PodAction};
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use crate::apply::seen_m1;
-use crate::world::server::{CLUSTER, Response, failed, found};
+use crate::world::World;
+use crate::world::server::{CLUSTER, Server, failed};
 use crate::world::sidecar::{cluster, mailer};
-use crate::world::{self, World};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
 use crds::cluster::{TaskStoreClusterSpec, VolumePolicy};
 use crds::conditions::get;
 use crds::{ConditionType, TaskStoreCluster};
@@ -25,58 +19,17 @@ use serde_json::{Value, json};
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 
-#[derive(Clone, Default)]
-struct Server {
-    objects: Arc<Mutex<BTreeMap<String, Value>>>,
-    /// Whether the API server is too old to support sidecar containers.
-    is_old: Arc<Mutex<bool>>,
-    /// The API server's response to a dry run; none if it accepts the pod.
-    rejection: Arc<Mutex<Option<(u16, &'static str)>>>,
-    /// Method, path with its query, and body of every request that asks for a change.
-    writes: Arc<Mutex<Vec<(String, Value)>>>,
-}
-
-impl Server {
-    fn writes(&self) -> Vec<(String, Value)> {
-        std::mem::take(&mut self.writes.lock().unwrap())
-    }
-}
-
-async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
-    let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let path = uri.path();
-    // Events are sent in the background, so they may arrive during any later reconcile.
-    if method != Method::GET && !path.ends_with("/events") {
-        let what = format!("{method} {}", uri.path_and_query().unwrap());
-        server.writes.lock().unwrap().push((what, sent.clone()));
-    }
-    if *server.is_old.lock().unwrap()
-        && let Some(member) = sent.pointer_mut("/spec/initContainers/0")
-    {
-        member.as_object_mut().unwrap().remove("restartPolicy");
-    }
-    let is_dry_run = uri.query().is_some_and(|query| query.contains("dryRun"));
-    if let Some((code, message)) = *server.rejection.lock().unwrap()
-        && is_dry_run
-    {
-        return failed(code, "", message);
-    }
-    let known = server.objects.lock().unwrap().get(path).cloned();
-    let empty = json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": []});
-    match (method, known) {
-        (Method::POST | Method::PUT, _) => (StatusCode::OK, Json(sent)),
-        (Method::GET, None) if path.ends_with('s') => (StatusCode::OK, Json(empty)),
-        (_, known) => found(known),
-    }
-}
-
 async fn serve() -> (Server, Arc<Context>) {
     let server = Server::default();
-    let router = axum::Router::new()
-        .fallback(respond)
-        .with_state(server.clone());
-    let context = world::server::context(router).await;
-    (server, Arc::new(context))
+    let context = server.operator().await;
+    (server, context)
+}
+
+fn reject_dry_runs(server: &Server, code: u16, message: &'static str) {
+    server.intercept(move |request, _| {
+        let is_dry_run = request.line.contains("dryRun");
+        is_dry_run.then(|| failed(code, "", message))
+    });
 }
 
 /// Runs one reconcile and returns its writes. `cluster` is then as the reconcile has left it.
@@ -85,19 +38,21 @@ async fn reconcile_once(
     context: &Arc<Context>,
     cluster: &mut TaskStoreCluster,
 ) -> Vec<String> {
+    // A saved spec would make the dry run of an equal one unnecessary.
+    server.objects().clear();
+    server.put(CLUSTER, json!(cluster));
+    server.forget_requests();
     let _ = reconcile(
         Arc::new(cluster.clone()),
         context.clone(),
         Caches::default(),
     )
     .await;
-    let writes = server.writes();
-    for (what, body) in &writes {
-        if what.contains("/status") {
-            *cluster = serde_json::from_value(body.clone()).unwrap();
-        }
-    }
-    writes.into_iter().map(|(what, _)| what).collect()
+    *cluster = serde_json::from_value(server.get(CLUSTER)).unwrap();
+    let mut writes = server.writes();
+    // Events are sent in the background, so they may arrive during any later reconcile.
+    writes.retain(|line| !line.contains("/events"));
+    writes
 }
 
 async fn dry_runs(
@@ -125,7 +80,7 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
         ),
         (400, "Pod in version \"v1\" cannot be handled as a Pod"),
     ] {
-        *server.rejection.lock().unwrap() = Some((code, words));
+        reject_dry_runs(&server, code, words);
         let writes = reconcile_once(&server, &context, &mut cluster).await;
         assert_eq!(writes, [dry_run.clone(), format!("PUT {CLUSTER}/status?")]);
         let conditions = cluster.status.clone().unwrap().conditions;
@@ -144,7 +99,7 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
     }
     // A quota used up by the cluster's own pods says nothing about the template.
     let words = r#"pods "demo-0-0" is forbidden: exceeded quota: pods"#;
-    *server.rejection.lock().unwrap() = Some((403, words));
+    reject_dry_runs(&server, 403, words);
     let writes = reconcile_once(&server, &context, &mut cluster).await;
     assert_eq!(writes, [dry_run, format!("PUT {CLUSTER}/status?")]);
     let status = cluster.status.clone().unwrap();
@@ -155,7 +110,12 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
 async fn missing_sidecar_support_is_detected_from_the_dry_run() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
-    *server.is_old.lock().unwrap() = true;
+    // An old API server drops the field that makes an init container a sidecar.
+    server.intercept(|request, _| {
+        let member = request.body.pointer_mut("/spec/initContainers/0")?;
+        member.as_object_mut()?.remove("restartPolicy");
+        None
+    });
     reconcile_once(&server, &context, &mut cluster).await;
     let conditions = cluster.status.clone().unwrap().conditions;
     let known = get(&conditions, ConditionType::Progressing).unwrap();
@@ -167,14 +127,8 @@ async fn missing_sidecar_support_is_detected_from_the_dry_run() {
 async fn a_template_is_dry_run_once_per_generation() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
-    let _ = reconcile(
-        Arc::new(cluster.clone()),
-        context.clone(),
-        Caches::default(),
-    )
-    .await;
-    let writes = server.writes.lock().unwrap().clone();
-    let sent = &writes[0].1;
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 1);
+    let sent = &server.requests("POST")[0].body;
     assert_eq!(sent["spec"]["containers"][0]["image"], "mailer:1");
     assert_eq!(sent["spec"]["initContainers"][0]["name"], "taskstore");
     assert_eq!(
@@ -182,10 +136,9 @@ async fn a_template_is_dry_run_once_per_generation() {
         Value::Null,
         "ours may not be there yet"
     );
-    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 1);
     assert_eq!(dry_runs(&server, &context, &mut cluster).await, 0);
     // Another process reads from status which generation was accepted.
-    let (_, later) = serve().await;
+    let later = server.operator().await;
     assert_eq!(dry_runs(&server, &later, &mut cluster).await, 0);
     cluster.metadata.generation = Some(2);
     assert_eq!(dry_runs(&server, &context, &mut cluster).await, 1);
@@ -197,13 +150,13 @@ async fn a_template_is_dry_run_once_per_generation() {
 
 #[tokio::test]
 async fn a_spec_without_a_template_is_dry_run_too() {
-    let (server, context) = serve().await;
     let mut plain = cluster(mailer());
     plain.spec = TaskStoreClusterSpec::default();
     let mut wishful = plain.clone();
     wishful.spec.scheduling.priority_class_name = Some("hgih".into());
     wishful.metadata.generation = Some(2);
     for (mut cluster, expected) in [(plain, 0), (wishful, 1)] {
+        let (server, context) = serve().await;
         assert_eq!(dry_runs(&server, &context, &mut cluster).await, expected);
     }
 }
@@ -219,12 +172,9 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
     let (mut cluster, observed) = world.look().unwrap();
     cluster.spec.image = Some("taskstore:2".into());
     let path = format!("{PODS}/demo-1-1");
-    let put =
-        |path: &str, object: Value| _ = server.objects.lock().unwrap().insert(path.into(), object);
-    put(&path, json!({"metadata": {}}));
     let mut later = json!(cluster);
     later["metadata"]["resourceVersion"] = json!("later");
-    put(CLUSTER, later);
+    server.put(CLUSTER, later);
     let app = Action::Pod(PodAction::SetAppImages {
         pod: seen_m1("", "7"),
         images: [("app", "mailer:1"), ("logs", "logs:1")]
@@ -241,18 +191,16 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
     let scope = Scope::new(&context, &cluster, &observed);
     let rejected = apply(&scope, std::slice::from_ref(&app)).await;
     assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
-    assert_eq!(server.writes(), []);
+    assert_eq!(server.writes(), [""; 0]);
 
-    put(CLUSTER, json!(cluster));
-    apply(&scope, &[app, member]).await.unwrap();
-    let patches: Vec<Value> = server
-        .writes()
-        .into_iter()
-        .filter(|(what, _)| what.starts_with(&format!("PATCH {path}")))
-        .map(|(_, body)| body)
-        .collect();
+    server.put(CLUSTER, json!(cluster));
+    for action in [app, member] {
+        server.put(&path, json!({"metadata": {"resourceVersion": "7"}}));
+        apply(&scope, &[action]).await.unwrap();
+    }
+    let patches = server.requests(&format!("PATCH {path}"));
     assert_eq!(
-        patches[0],
+        patches[0].body,
         json!({
             "metadata": {"resourceVersion": "7", "annotations": {
                 "taskstore.dev/app-images": r#"{"app":"mailer:1","logs":"logs:1"}"#,
@@ -265,7 +213,7 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
         })
     );
     assert_eq!(
-        patches[1]["spec"],
+        patches[1].body["spec"],
         json!({"initContainers": [{"name": "taskstore", "image": "taskstore:2"}]})
     );
 }

@@ -23,7 +23,7 @@ async fn existing_pvcs_and_the_service_account_follow_the_spec_and_keep_other_ke
     server.settle(&operator).await;
     let paths = OBJECTS.map(|object| format!("{CORE}/{object}"));
     let edit = |part: &str, key: &str, value: &str| {
-        let mut objects = server.objects.lock().unwrap();
+        let mut objects = server.objects();
         for path in &paths {
             objects.get_mut(path).unwrap()["metadata"][part][key] = json!(value);
         }
