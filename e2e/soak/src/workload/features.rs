@@ -6,6 +6,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use futures::future::LocalBoxFuture;
+use overload::tenant::create_in;
 use taskstore_api::v1::effect::Effect;
 use taskstore_api::v1::{self, TaskState};
 
@@ -21,71 +23,34 @@ use crate::wait::eventually;
 pub const QUEUE_PREFIX: &str = "scenario-";
 const INTERVAL: Duration = Duration::from_millis(300);
 
-#[derive(Clone, Copy, Debug)]
-enum Scenario {
-    RetryAndRedrive,
-    Progress,
-    LeaseExpiration,
-    Timeout,
-    Expiration,
-    Dependencies,
-    Deduplication,
-    Pause,
-    Limits,
-    FollowUp,
-    Workflow,
-    GroupRateLimit,
-    Search,
-    FanOut,
-    GroupOverrides,
-    GroupPause,
-    Unhandled,
-}
+type Scenario = for<'a> fn(&'a Queue<'a>) -> LocalBoxFuture<'a, Result<()>>;
 
-const SCENARIOS: [Scenario; 17] = [
-    Scenario::RetryAndRedrive,
-    Scenario::Progress,
-    Scenario::LeaseExpiration,
-    Scenario::Timeout,
-    Scenario::Expiration,
-    Scenario::Dependencies,
-    Scenario::Deduplication,
-    Scenario::Pause,
-    Scenario::Limits,
-    Scenario::FollowUp,
-    Scenario::Workflow,
-    Scenario::GroupRateLimit,
-    Scenario::Search,
-    Scenario::FanOut,
-    Scenario::GroupOverrides,
-    Scenario::GroupPause,
-    Scenario::Unhandled,
+#[rustfmt::skip]
+const SCENARIOS: [(&str, Scenario); 17] = [
+    ("retry and redrive", |it| Box::pin(retry_and_redrive(it))),
+    ("progress",          |it| Box::pin(progress(it))),
+    ("lease expiration",  |it| Box::pin(lease_expiration(it))),
+    ("timeout",           |it| Box::pin(timeout(it))),
+    ("expiration",        |it| Box::pin(expiration(it))),
+    ("dependencies",      |it| Box::pin(dependencies(it))),
+    ("deduplication",     |it| Box::pin(deduplication(it))),
+    ("pause",             |it| Box::pin(pause(it))),
+    ("limits",            |it| Box::pin(limits(it))),
+    ("follow up",         |it| Box::pin(follow_up(it))),
+    ("workflow",          |it| Box::pin(workflow(it))),
+    ("group rate limit",  |it| Box::pin(group_rate_limit(it))),
+    ("search",            |it| Box::pin(search(it))),
+    ("fan out",           |it| Box::pin(fan_out(it))),
+    ("group overrides",   |it| Box::pin(group_overrides(it))),
+    ("group pause",       |it| Box::pin(group_pause(it))),
+    ("unhandled",         |it| Box::pin(unhandled(it))),
 ];
 
 pub async fn run(workload: Workload<'_>) -> Result<()> {
     loop {
-        for scenario in SCENARIOS {
+        for (name, scenario) in SCENARIOS {
             let queue = &Queue::new(workload.store, format!("{QUEUE_PREFIX}{}", unique_id()));
-            let ended = match scenario {
-                Scenario::RetryAndRedrive => retry_and_redrive(queue).await,
-                Scenario::Progress => progress(queue).await,
-                Scenario::LeaseExpiration => lease_expiration(queue).await,
-                Scenario::Timeout => timeout(queue).await,
-                Scenario::Expiration => expiration(queue).await,
-                Scenario::Dependencies => dependencies(queue).await,
-                Scenario::Deduplication => deduplication(queue).await,
-                Scenario::Pause => pause(queue).await,
-                Scenario::Limits => limits(queue).await,
-                Scenario::FollowUp => follow_up(queue).await,
-                Scenario::Workflow => workflow(queue).await,
-                Scenario::GroupRateLimit => group_rate_limit(queue).await,
-                Scenario::Search => search(queue).await,
-                Scenario::FanOut => fan_out(queue).await,
-                Scenario::GroupOverrides => group_overrides(queue).await,
-                Scenario::GroupPause => group_pause(queue).await,
-                Scenario::Unhandled => unhandled(queue).await,
-            };
-            ended.with_context(|| format!("{scenario:?}"))?;
+            scenario(queue).await.context(name)?;
             workload.journal.count(Counter::Scenarios, 1);
             if !workload.rest(INTERVAL).await {
                 return Ok(());
@@ -246,7 +211,7 @@ async fn dependencies(queue: &Queue<'_>) -> Result<()> {
         ..new_task()
     };
     let tasks = [parent.clone(), child(), child(), child()];
-    let creates = tasks.iter().map(|task| create_effect(queue, task));
+    let creates = tasks.clone().map(|task| create_in(&queue.name, task));
     let written = queue.store.call(transaction(creates)).await?;
     ensure!(written.done, "not committed: {written:?}");
     let fan_in = async |task: v1::Task, lease: v1::Lease| {
@@ -299,7 +264,7 @@ async fn fail_and_retry(
     first: &v1::NewTask,
 ) -> Result<()> {
     let steps = [&[last], between, &[first]].concat();
-    let creates = steps.iter().map(|task| create_effect(queue, task));
+    let creates = steps.iter().map(|&it| create_in(&queue.name, it.clone()));
     let written = queue.store.call(transaction(creates)).await?;
     ensure!(written.done, "not committed: {written:?}");
     let discard = async |task: v1::Task, lease: v1::Lease| {
@@ -468,13 +433,6 @@ async fn search(queue: &Queue<'_>) -> Result<()> {
     Ok(())
 }
 
-fn create_effect(queue: &Queue<'_>, task: &v1::NewTask) -> Effect {
-    Effect::Create(v1::CreateTask {
-        queue: queue.name.clone(),
-        task: Some(task.clone()),
-    })
-}
-
 /// Also cancels and deletes delayed tasks.
 async fn deduplication(queue: &Queue<'_>) -> Result<()> {
     let keyed = |replace: bool| v1::NewTask {
@@ -556,7 +514,7 @@ async fn follow_up(queue: &Queue<'_>) -> Result<()> {
             ..Default::default()
         }));
         let settle = Effect::Settle(v1::Settle { action });
-        let request = transaction([settle, create_effect(queue, &next)]);
+        let request = transaction([settle, create_in(&queue.name, next.clone())]);
         unless_lease_lost(queue.store.call(request).await).map(drop)
     };
     let completed = queue.work_until(&first, TaskState::Completed, hand_over);
