@@ -1,21 +1,14 @@
-//! Compares what the store has acknowledged with the tasks that it holds.
+//! Compares a round's ledger with the tasks that the store holds, including their payloads and their order.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use crc32c::crc32c;
+use jiff::Timestamp;
+use load::ledger::Seen;
 use taskstore_api::v1;
 
 use super::Violation;
-
-/// A task whose create was acknowledged.
-#[derive(Clone, Debug)]
-pub struct Acknowledged {
-    pub id: String,
-    pub payload: Bytes,
-    /// The lease tokens under which a complete was acknowledged.
-    pub tokens: Vec<u64>,
-}
 
 /// The result that a worker stores for the comparison: the checksum of the payload that it got, and the claim's revision.
 pub fn result(claimed: &v1::Task) -> Bytes {
@@ -27,19 +20,22 @@ fn decode(result: &[u8]) -> Option<(u32, u64)> {
     Some((checksum.parse().ok()?, revision.parse().ok()?))
 }
 
-/// `acknowledged` is in creation order.
+/// `sent` is in creation order.
 pub fn compare(
-    acknowledged: &[Acknowledged],
-    stored: &[v1::Task],
+    seen: &Seen,
+    sent: &[v1::NewTask],
+    stored: Vec<v1::Task>,
     is_fifo: bool,
 ) -> Result<(), Violation> {
-    let stored: BTreeMap<&str, &v1::Task> = stored.iter().map(|task| (&*task.id, task)).collect();
+    let stored = BTreeMap::from_iter(stored.into_iter().map(|task| (task.id.clone(), task)));
+    seen.check(&stored, Timestamp::MAX)?;
     let mut last_in_group: BTreeMap<&str, &v1::Task> = BTreeMap::new();
-    for expected in acknowledged {
-        let id = &expected.id;
-        let missing = || Violation::LostWrite(format!("task {id} was created, but is missing"));
-        let task = *stored.get(id.as_str()).ok_or_else(missing)?;
-        check_completion(expected, task)?;
+    for sent in sent.iter().filter(|it| seen.created.contains_key(&it.id)) {
+        let task = &stored[&sent.id];
+        let checksum = decode(&task.result).map(|(checksum, _)| checksum);
+        if seen.completed.contains_key(&sent.id) && checksum != Some(crc32c(&sent.payload)) {
+            return Err(Violation::Corrupt(sent.id.clone()));
+        }
         if let Some(earlier) = last_in_group.insert(&task.group, task)
             && is_fifo
         {
@@ -47,27 +43,6 @@ pub fn compare(
         }
     }
     Ok(())
-}
-
-fn check_completion(expected: &Acknowledged, task: &v1::Task) -> Result<(), Violation> {
-    let id = expected.id.clone();
-    let checksum = decode(&task.result).map(|(checksum, _)| checksum);
-    match expected.tokens[..] {
-        [] => Ok(()),
-        [token] if task.state() != v1::TaskState::Completed || task.lease_token != token => {
-            Err(Violation::LostWrite(format!(
-                "task {id} was completed under the lease token {token}, but is {:?} under {}",
-                task.state(),
-                task.lease_token
-            )))
-        }
-        [_] if checksum != Some(crc32c(&expected.payload)) => Err(Violation::Corrupt(id)),
-        [_] => Ok(()),
-        _ => Err(Violation::SettledTwice {
-            id,
-            tokens: expected.tokens.clone(),
-        }),
-    }
 }
 
 fn check_order(earlier: &v1::Task, later: &v1::Task) -> Result<(), Violation> {
@@ -88,20 +63,34 @@ fn check_order(earlier: &v1::Task, later: &v1::Task) -> Result<(), Violation> {
 mod tests {
     use super::*;
 
+    const AT: Timestamp = Timestamp::UNIX_EPOCH;
+
+    #[derive(Default)]
+    struct History {
+        seen: Seen,
+        sent: Vec<v1::NewTask>,
+        stored: Vec<v1::Task>,
+    }
+
     /// Tasks a and c are in one group and run in sequence. Task b overlaps both.
-    fn history() -> (Vec<Acknowledged>, Vec<v1::Task>) {
-        let task = |(id, group, lease_token, revision): (&str, &str, u64, u64)| {
-            let acknowledged = Acknowledged {
+    fn history() -> History {
+        let mut history = History::default();
+        let tasks = [("a", "1", 10, 20), ("b", "2", 5, 50), ("c", "1", 30, 40)];
+        for (id, group, lease_token, revision) in tasks {
+            history.seen.created.insert(id.into(), AT);
+            let tokens = [(lease_token, AT)].into();
+            history.seen.completed.insert(id.into(), tokens);
+            history.sent.push(v1::NewTask {
                 id: id.into(),
                 payload: "payload".into(),
-                tokens: vec![lease_token],
-            };
+                ..Default::default()
+            });
             let claimed = v1::Task {
                 payload: "payload".into(),
                 revision: lease_token,
                 ..Default::default()
             };
-            let stored = v1::Task {
+            history.stored.push(v1::Task {
                 id: id.into(),
                 group: group.into(),
                 state: v1::TaskState::Completed.into(),
@@ -109,31 +98,29 @@ mod tests {
                 lease_token,
                 revision,
                 ..Default::default()
-            };
-            (acknowledged, stored)
-        };
-        let tasks = [("a", "1", 10, 20), ("b", "2", 5, 50), ("c", "1", 30, 40)];
-        tasks.into_iter().map(task).unzip()
+            });
+        }
+        history
     }
 
-    fn after(change: impl FnOnce(&mut Vec<Acknowledged>, &mut Vec<v1::Task>)) -> String {
-        let (mut acknowledged, mut stored) = history();
-        change(&mut acknowledged, &mut stored);
-        let verdict = compare(&acknowledged, &stored, true);
+    fn after(change: impl FnOnce(&mut History)) -> String {
+        let mut it = history();
+        change(&mut it);
+        let verdict = compare(&it.seen, &it.sent, it.stored, true);
         verdict.map_or_else(|violation| violation.to_string(), |()| "ok".into())
     }
 
     #[test]
     fn a_correct_history_passes() {
-        assert_eq!(after(|_, _| {}), "ok");
+        assert_eq!(after(|_| {}), "ok");
     }
 
     #[test]
     fn a_missing_create_or_complete_is_a_lost_write() {
         let verdicts = [
-            after(|_, stored| stored.truncate(2)),
-            after(|_, stored| stored[2].set_state(v1::TaskState::Running)),
-            after(|_, stored| stored[2].lease_token = 35),
+            after(|it| it.stored.truncate(2)),
+            after(|it| it.stored[2].set_state(v1::TaskState::Running)),
+            after(|it| it.stored[2].lease_token = 35),
         ];
         for verdict in verdicts {
             assert!(verdict.starts_with("lost write: task c"), "{verdict}");
@@ -143,24 +130,25 @@ mod tests {
     #[test]
     fn two_accepted_completes_fail() {
         assert_eq!(
-            after(|acknowledged, _| acknowledged[1].tokens.push(7)),
+            after(|it| _ = it.seen.completed.get_mut("b").unwrap().insert(7, AT)),
             "task b was settled under the lease tokens [5, 7]"
         );
     }
 
     #[test]
     fn a_changed_payload_fails() {
-        let verdict = after(|acknowledged, _| acknowledged[0].payload = "other".into());
+        let verdict = after(|it| it.sent[0].payload = "other".into());
         assert!(verdict.contains("task a is corrupt"), "{verdict}");
     }
 
     #[test]
     fn overlap_in_a_group_fails_only_in_a_fifo_queue() {
-        let (acknowledged, mut stored) = history();
-        stored[0].revision = 31;
+        let mut it = history();
+        it.stored[0].revision = 31;
+        let verdict = |is_fifo| compare(&it.seen, &it.sent, it.stored.clone(), is_fifo);
         let (earlier, later) = ("a".to_owned(), "c".to_owned());
         let expected = Violation::OutOfOrder { earlier, later };
-        assert_eq!(compare(&acknowledged, &stored, true), Err(expected));
-        assert_eq!(compare(&acknowledged, &stored, false), Ok(()));
+        assert_eq!(verdict(true), Err(expected));
+        assert_eq!(verdict(false), Ok(()));
     }
 }

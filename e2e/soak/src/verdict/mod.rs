@@ -4,20 +4,7 @@ pub mod growth;
 pub mod hashes;
 pub mod ledger;
 
-/// A broken guarantee of the store.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Violation {
-    #[error("lost write: {0}")]
-    LostWrite(String),
-    #[error("write applied twice: {0}")]
-    AppliedTwice(String),
-    #[error("task {id} was settled under the lease tokens {tokens:?}")]
-    SettledTwice { id: String, tokens: Vec<u64> },
-    #[error("FIFO order broken: {later} was claimed before {earlier} had finished")]
-    OutOfOrder { earlier: String, later: String },
-    #[error("the payload or result of task {0} is corrupt")]
-    Corrupt(String),
-}
+pub use load::violation::Violation;
 
 /// Compares a total in the store with the number of acknowledged writes that it counts.
 pub fn check_total(what: &str, stored: u64, acknowledged: u64) -> Result<(), Violation> {

@@ -19,7 +19,7 @@ use super::{Workload, now_ms};
 use crate::journal::Counter;
 use crate::store::{NAMESPACE, is_transient};
 use crate::verdict::check_total;
-use crate::verdict::ledger::{self, Acknowledged, compare};
+use crate::verdict::ledger::{self, compare};
 use crate::wait::STALL_LIMIT;
 
 const WORKERS: usize = 3;
@@ -132,8 +132,12 @@ async fn run_round(queue: &Queue<'_>, round: &Arc<Round>) -> Result<Arc<Ledger>>
     let mut stored = Vec::new();
     let read = |page: v1::ListResponse| stored.extend(page.tasks);
     queue.store.client().pages(request, read).await?;
-    let acknowledged = round.acknowledged(&work.ledger);
-    compare(&acknowledged, &stored, round.stream.is_fifo)?;
+    compare(
+        &work.ledger.seen(),
+        &round.tasks,
+        stored,
+        round.stream.is_fifo,
+    )?;
     ended.map(|()| work.ledger)
 }
 
@@ -183,20 +187,6 @@ impl Round {
             label,
             batches_sent: AtomicUsize::new(0),
         }
-    }
-
-    fn acknowledged(&self, ledger: &Ledger) -> Vec<Acknowledged> {
-        let seen = ledger.seen();
-        let is_created = |task: &&v1::NewTask| seen.created.contains_key(&task.id);
-        let entry = |task: &v1::NewTask| {
-            let completions = seen.completed.get(&task.id).into_iter().flatten();
-            Acknowledged {
-                id: task.id.clone(),
-                payload: task.payload.clone(),
-                tokens: completions.map(|(token, _)| *token).collect(),
-            }
-        };
-        self.tasks.iter().filter(is_created).map(entry).collect()
     }
 }
 

@@ -68,27 +68,13 @@ pub async fn check_finished(ledger: &Ledger, queue: &Queue) -> Result<()> {
 }
 
 fn compare(ledger: &Ledger, stored: &BTreeMap<String, v1::Task>, moment: Timestamp) -> Result<()> {
-    let seen = ledger.seen();
-    let is_lost = |(id, at): &(&String, &Timestamp)| **at < moment && !stored.contains_key(*id);
-    let lost: Vec<_> = seen.created.iter().filter(is_lost).collect();
-    ensure!(lost.is_empty(), "acknowledged and lost: {lost:?}");
+    ledger.seen().check(stored, moment)?;
     for (id, task) in stored {
         let content = match task.state() {
             v1::TaskState::Completed => &task.result,
             _ => &task.payload,
         };
         ensure!(content == id.as_bytes(), "the content of {task:?} is wrong");
-    }
-    for (id, tokens) in &seen.completed {
-        let before = tokens.iter().filter(|(_, at)| **at < moment);
-        let before: Vec<_> = before
-            .map(|(token, _)| (v1::TaskState::Completed, *token))
-            .collect();
-        let kept = stored.get(id).map(|task| (task.state(), task.lease_token));
-        ensure!(
-            before.is_empty() || before == kept.as_slice(),
-            "{id} was acknowledged as {before:?}, but the store has {kept:?}"
-        );
     }
     Ok(())
 }

@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use jiff::Timestamp;
+use taskstore_api::v1::{Task, TaskState};
 use tokio::sync::watch;
 
 use crate::clients::latencies_us;
 use crate::queue::Attempt;
+use crate::violation::Violation;
 
 /// The calls that are timed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,14 +54,7 @@ pub struct Seen {
 impl Ledger {
     pub(crate) fn new(producers: usize) -> Ledger {
         Ledger {
-            seen: Mutex::new(Seen {
-                created: BTreeMap::new(),
-                completed: BTreeMap::new(),
-                leases_lost: 0,
-                latencies_us: Call::ALL.map(|_| latencies_us()),
-                last_write: Instant::now(),
-                longest_gap: Duration::ZERO,
-            }),
+            seen: Mutex::default(),
             progress: watch::Sender::new(Progress {
                 producers,
                 ..Progress::default()
@@ -120,7 +115,56 @@ impl Ledger {
     }
 }
 
+impl Default for Seen {
+    fn default() -> Seen {
+        Seen {
+            created: BTreeMap::new(),
+            completed: BTreeMap::new(),
+            leases_lost: 0,
+            latencies_us: Call::ALL.map(|_| latencies_us()),
+            last_write: Instant::now(),
+            longest_gap: Duration::ZERO,
+        }
+    }
+}
+
 impl Seen {
+    /// Checks that the tasks, by id, have everything that was acknowledged before `moment`, and that none was completed
+    /// twice.
+    pub fn check(
+        &self,
+        stored: &BTreeMap<String, Task>,
+        moment: Timestamp,
+    ) -> Result<(), Violation> {
+        for (id, at) in &self.created {
+            if *at < moment && !stored.contains_key(id) {
+                let facts = format!("task {id} was created at {at}, but is missing");
+                return Err(Violation::LostWrite(facts));
+            }
+        }
+        for (id, tokens) in &self.completed {
+            let before = tokens.iter().filter(|(_, at)| **at < moment);
+            let tokens = Vec::from_iter(before.map(|(token, _)| *token));
+            let kept = stored.get(id).map(|task| (task.state(), task.lease_token));
+            match tokens[..] {
+                [token] if kept != Some((TaskState::Completed, token)) => {
+                    let facts = format!(
+                        "task {id} was completed under the lease token {token}, but is {kept:?}"
+                    );
+                    return Err(Violation::LostWrite(facts));
+                }
+                [] | [_] => {}
+                _ => {
+                    return Err(Violation::SettledTwice {
+                        id: id.clone(),
+                        tokens,
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub fn latencies_us(&self, call: Call) -> &Histogram<u64> {
         &self.latencies_us[call as usize]
     }
