@@ -7,12 +7,9 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,60 +23,35 @@ const testTimeout = 2 * time.Minute
 var endpoint string
 
 func TestMain(m *testing.M) {
-	stop, err := startMember()
-	// Another process may take a free port before the member does.
-	for tries := 1; err != nil && tries < 5; tries++ {
-		stop, err = startMember()
-	}
+	dir := must(os.MkdirTemp("", "taskstore-go-"))
+	defer os.RemoveAll(dir)
+	stop, err := startMember(filepath.Join(dir, "quotas.yaml"))
 	if err != nil {
-		log.Fatalf("start a member (TASKSTORE is the path of the binary): %v", err)
+		log.Panicf("start a member (TASKSTORE is the path of the binary): %v", err)
 	}
 	defer stop()
 	m.Run()
 }
 
-func startMember() (stop func(), err error) {
-	dir, err := os.MkdirTemp("", "taskstore-go-")
-	if err != nil {
-		return nil, err
-	}
-	quotas := filepath.Join(dir, "quotas.yaml")
+// startMember works like devstore.Start, which imports this package and sets no quotas.
+func startMember(quotas string) (stop func(), err error) {
 	if err := os.WriteFile(quotas, []byte("[{namespaces: [small], storage: 1Mi}]"), 0o600); err != nil {
 		return nil, err
 	}
-	port, health := freePort(), freePort()
-	binary := cmp.Or(os.Getenv("TASKSTORE"), "taskstore")
-	ctx, kill := context.WithCancel(context.Background())
-	member := exec.CommandContext(ctx, binary, "dev", "--data-dir", dir, "--client-port", port, "--health-port", health,
-		"--quotas", quotas)
-	exited := make(chan error, 1)
-	go func() {
-		out, err := member.CombinedOutput()
-		exited <- errors.Join(fmt.Errorf("the member exited: %v: %s", err, out), os.RemoveAll(dir))
-	}()
-	stop = func() { kill(); <-exited }
-	client := http.Client{Timeout: 5 * time.Second}
-	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if len(exited) > 0 {
-			kill()
-			return nil, <-exited
-		}
-		if response, err := client.Get("http://127.0.0.1:" + health + "/ready"); err == nil {
-			response.Body.Close()
-			if response.StatusCode == http.StatusOK {
-				endpoint = "127.0.0.1:" + port
-				return stop, nil
-			}
-		}
+	member := exec.Command(cmp.Or(os.Getenv("TASKSTORE"), "taskstore"), "dev", "--temporary", "--quotas", quotas)
+	member.Stderr = os.Stderr
+	stdin, stdout := must(member.StdinPipe()), must(member.StdoutPipe())
+	if err := member.Start(); err != nil {
+		return nil, err
 	}
-	stop()
-	return nil, errors.New("the member did not become ready")
-}
-
-func freePort() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer listener.Close()
-	return strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
+	if _, err := fmt.Fscanf(stdout, "clients: http://%s", &endpoint); err != nil {
+		return nil, err
+	}
+	// The client retries until the member serves. Some tests send requests without it.
+	s := must(New(Config{Endpoints: []string{endpoint}, Timeout: testTimeout}))
+	defer s.Close()
+	_, err = s.Stats(context.Background(), "any")
+	return func() { stdin.Close(); member.Wait() }, err
 }
 
 // setUp returns a client for a namespace of the test's own.

@@ -1,12 +1,13 @@
 // Runs a real member for the tests of a file. `TASKSTORE` names its binary.
 
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { after, before } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Store, type StoreOptions } from "../src/index.js";
@@ -37,45 +38,25 @@ export function newStore(options: StoreOptions = {}): Store {
   return new Store({ ...connection(), deadlineMs: TIMEOUT_MS, logger, ...options });
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return port;
-}
-
-async function start(): Promise<boolean> {
+// Works like `DevStore.start`, which sets no quotas.
+before(async () => {
   const dir = mkdtempSync(join(tmpdir(), "taskstore-"));
-  const [client, health] = [await freePort(), await freePort()];
   const quotas = join(dir, "quotas.yaml");
   writeFileSync(quotas, "[{namespaces: [small], storage: 1Mi}]");
-  const flags = [`--data-dir=${dir}`, `--client-port=${client}`, `--health-port=${health}`, `--quotas=${quotas}`];
-  const member = spawn(process.env.TASKSTORE ?? "taskstore", ["dev", ...flags], { stdio: "ignore" });
-  await once(member, "spawn");
+  const command = ["dev", "--temporary", `--quotas=${quotas}`];
+  const member = spawn(process.env.TASKSTORE ?? "taskstore", command, { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(member, "exit");
-  endpoint = `127.0.0.1:${client}`;
   stop = async () => {
-    member.kill("SIGKILL");
+    member.stdin.destroy();
     await exited;
     rmSync(dir, { recursive: true });
   };
-  const isReady = () =>
-    fetch(`http://127.0.0.1:${health}/ready`).then(
-      ({ ok }) => ok,
-      () => false,
-    );
-  await until("the member", async () => member.exitCode !== null || (await isReady()));
-  return member.exitCode === null;
-}
-
-before(async () => {
-  // Another process may take a free port before the member does.
-  for (let attempt = 0; attempt < 5; attempt++) {
-    if (await start()) return;
-    await stop();
-  }
-  throw new Error("the member does not start");
+  const [banner] = (await Promise.race([once(createInterface(member.stdout), "line"), exited])) as unknown[];
+  endpoint = /^clients: http:\/\/(\S+)/.exec(String(banner))?.[1] ?? assert.fail("the member does not start");
+  // The client retries until the member serves. Some tests have short deadlines.
+  const store = newStore();
+  await store.stats("any");
+  store.close();
 });
 
 after(() => stop());
