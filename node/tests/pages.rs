@@ -1,9 +1,10 @@
 //! Runs the manual's `sh dev` examples with bash, curl, jq and Python, each page against its own `taskstore dev`.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use cluster::Dev;
 
 #[path = "../../e2e/src/docs.rs"]
 mod docs;
@@ -13,17 +14,6 @@ const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
 const TIMEOUT_SECONDS: &str = "120";
 const READY: &str =
     "curl -s --retry 100 --retry-all-errors --retry-delay 1 -f localhost:7403/ready\n";
-
-/// Killed on drop.
-struct Store(Child);
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        // Both calls fail if the member has already exited, but then the documented example has failed too.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 #[test]
 fn the_manuals_examples_work_against_a_dev_store() {
@@ -59,19 +49,11 @@ fn run(page: &Path, script: &str) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     // The README's examples run in a checkout.
     std::os::unix::fs::symlink(env!("CARGO_MANIFEST_DIR"), dir.path().join("node")).unwrap();
-    let (client, health) = (free_port(), free_port());
+    let store = Dev::start(TASKSTORE, tempfile::tempdir().unwrap(), &[]).unwrap();
     let ports = [
-        ("localhost:7400", format!("localhost:{client}")),
-        ("localhost:7403", format!("localhost:{health}")),
+        ("localhost:7400", store.address()),
+        ("localhost:7403", store.health_address()),
     ];
-    let store = Command::new(TASKSTORE)
-        .args(["dev", "--data-dir", "taskstore-data"])
-        .args(["--client-port", &client, "--health-port", &health])
-        .current_dir(dir.path())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn();
-    let _store = Store(store.expect("taskstore starts"));
     let file = dir.path().join("page.sh");
     let script = docs::rewritten(&format!("{READY}{script}"), &ports);
     fs::write(&file, script).expect("written");
@@ -83,7 +65,7 @@ fn run(page: &Path, script: &str) {
         .args(["--kill-after=5", TIMEOUT_SECONDS, "bash", "-x", "page.sh"])
         .current_dir(dir.path())
         .env("PATH", path.expect("PATH entries can be joined again"))
-        .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"))
+        .env("TASKSTORE_ENDPOINTS", store.address())
         .stdin(Stdio::null())
         .output()
         .expect("bash starts");
@@ -95,10 +77,4 @@ fn run(page: &Path, script: &str) {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-}
-
-/// Returns a port that is free now.
-fn free_port() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("bound").port().to_string()
 }
