@@ -98,6 +98,12 @@ use crate::time::TIME_PATTERN;
         json_path = ".status.operation.kind"
     ),
     printcolumn(
+        name = "Degraded",
+        type_ = "string",
+        description = "Why the cluster has less redundancy than requested",
+        json_path = ".status.summary.degraded"
+    ),
+    printcolumn(
         name = "Stalled",
         type_ = "string",
         description = "Why the operator needs a person",
@@ -154,8 +160,8 @@ pub struct TaskStoreClusterSpec {
     pub replicas: i32,
 
     /// Container image of the members. Defaults to the image configured in the operator. Upgrading the operator does
-    /// not restart running members, so set this field to upgrade them. Mutable: containers are updated in place, one at
-    /// a time, the leader last.
+    /// not restart running members, and a lost pod returns with its last image, so set this field to upgrade them.
+    /// Mutable: containers are updated in place, one at a time, the leader last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
@@ -496,7 +502,8 @@ impl Default for Resources {
 pub struct Scheduling {
     /// How strictly members are spread. Soft prefers separate nodes and zones. Required never puts two members on one
     /// node, and leaves a member Pending if no node is free. If all nodes have a zone label and the operator can read
-    /// nodes, Required also limits the skew between zones to one. Defaults to Soft. Mutable.
+    /// nodes, Required also limits the skew between zones to one, and moves a member out of a zone that holds a quorum
+    /// once another has a free node. Defaults to Soft. Mutable.
     #[serde(default)]
     pub spread: Spread,
 
@@ -532,8 +539,9 @@ pub struct Replacement {
     #[schemars(length(max = 16))]
     pub after: String,
 
-    /// Maximum number of replacements started per hour, 1 to 10. Cancelled replacements count, because each one creates
-    /// a volume. Defaults to 1. Mutable.
+    /// Maximum number of replacements started per hour, 1 to 10. A cancelled replacement counts once it has reserved a
+    /// new member, because that creates a volume. With `onDrain: Replace`, members on cordoned nodes have a limit of at
+    /// least the number of voters, unless the last replacement failed. Defaults to 1. Mutable.
     #[serde(default = "default_max_per_hour")]
     #[schemars(range(min = 1, max = 10))]
     pub max_per_hour: i32,

@@ -76,6 +76,9 @@ string_enum! {
         Unprotected,
         /// The bucket has another store with this name and namespace. Present only while `True`.
         BackupConflict,
+        /// One zone holds a quorum of the voters, although a free node in another zone allows a better spread. Present
+        /// only while `True`.
+        ZonesSkewed,
         /// An upgrade can still be reverted, and its new features are off. Present only while `True`.
         FeatureLevelHeld,
         /// The operator is still working towards the spec. Present only while `True`, as kstatus requires.
@@ -95,6 +98,9 @@ string_enum! {
         NotInitialized,
         /// There is no leader. The message of `Ready` says what brings the store back.
         NoLeader,
+        /// The store takes no writes: disks hang and the other voters are no quorum, or the leader has committed nothing
+        /// for 30 s.
+        CannotCommit,
         /// There is a leader, but too few pods are Ready for the Service.
         MembersNotReady,
         /// In sidecar mode, app containers are not Ready, so the Service sends no clients to their pods.
@@ -125,7 +131,7 @@ string_enum! {
         ScalingOut,
         /// Members are being removed.
         ScalingIn,
-        /// A member that is lost, or shares a node with another voter, is being replaced.
+        /// A member that is lost or badly placed is being replaced.
         Replacing,
         /// The pods are being deleted because `spec.hibernated` is set.
         Hibernating,
@@ -225,7 +231,7 @@ string_enum! {
         MemberFenced,
         /// A voter is lagging behind the leader.
         MemberLagging,
-        /// A voter's disk hangs, or has recently taken over 2 s for a call.
+        /// A member's disk hangs, or a voter's has recently taken over 2 s for a call.
         DiskStalled,
         /// A member found its data corrupt or unusable.
         MemberDamaged,
@@ -426,6 +432,10 @@ string_enum! {
         /// A recreated cluster has recovered this store's data, and both are serving.
         Superseded,
 
+        // ZonesSkewed.
+        /// The store would not survive an outage of the zone that the message names.
+        ZoneHoldsQuorum,
+
         // FeatureLevelHeld.
         /// `spec.featureLevel` holds the level.
         HeldBySpec,
@@ -441,7 +451,7 @@ impl ConditionType {
             Ready | Quorate | MembershipStable | TLSReady | AccessReady | QuotasReady
             | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => true,
             Progressing | Degraded | Paused | ScalingLimited | Unprotected | BackupConflict
-            | Diverged | FeatureLevelHeld | Reconciling | Stalled => false,
+            | Diverged | ZonesSkewed | FeatureLevelHeld | Reconciling | Stalled => false,
         }
     }
 }
@@ -480,7 +490,8 @@ impl Reason {
             | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
             | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped
-            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled | StatesDiffer => false,
+            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled | StatesDiffer
+            | CannotCommit | ZoneHoldsQuorum => false,
         }
     }
 }

@@ -113,6 +113,9 @@ pub mod annotation {
     pub const FROM_SPEC: &str = "taskstore.dev/from-spec";
     /// On a PVC: the storage class, access mode and log budget that the spec requested.
     pub const STORAGE: &str = "taskstore.dev/storage";
+    /// `true` on a PVC whose member may be moved to another zone. Earlier operators did not set it, so an operator
+    /// upgrade moves nobody.
+    pub const REBALANCE_ZONES: &str = "taskstore.dev/rebalance-zones";
     /// On a retired volume that the operator never deletes: it holds the data from before an in-place restore, is
     /// listed in `spec.recovery.fromClaims`, or held foreign data at bootstrap.
     pub const KEPT: &str = "taskstore.dev/kept";

@@ -72,7 +72,11 @@ pub struct TaskStoreClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub replacements: Vec<Time>,
-    /// When the operator last failed to separate voters that share a node. It retries a day later.
+    /// Whether the last replacement of a lost voter was rolled back after it had reserved a new member. Drains then get
+    /// no more replacements than `replacement.maxPerHour`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub last_replacement_failed: bool,
+    /// When the operator last failed to separate voters that share a node or a zone. It retries a day later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spread_failed_at: Option<Time>,
     /// What the cluster was restored from, if it was.
@@ -249,16 +253,30 @@ pub struct MemberStatus {
     /// Progress of the member while it is `Lagging`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<CatchUp>,
-    /// True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+    /// True from when a call to the member's disk has taken 2 s, or a write of a snapshot or restore 10 s, until 30 s
+    /// after it returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_stalled: bool,
+    /// True while a sync or write to the member's disk has not returned for 30 s. Members of earlier versions do not
+    /// report this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_hung: bool,
     /// When the role or health last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// Since when the leader has reported the member down or too slow, or its volume has been missing or stalled. Not set
-    /// while the member is healthy or there is no leader.
+    /// while the member is healthy, or after a minute without a leader or a healthy quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_since: Option<Time>,
+    /// Since when the loss cannot be confirmed, for example because there is no leader. The member is not replaced
+    /// meanwhile, and `lostSince` is cleared after a minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_unconfirmed_since: Option<Time>,
+    /// Image that a lost or evicted pod returns with. Not set with `spec.image`, or while a rolling update is due to
+    /// restart the member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub image: Option<String>,
     /// Version of TaskStore that the member last reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -532,6 +550,10 @@ pub struct Summary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub members: Option<String>,
+    /// Reason of the Degraded condition, while that is `True`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub degraded: Option<String>,
     /// How much of the fuller budget is in use, excluding history, such as `40%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 24))]

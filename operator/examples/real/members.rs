@@ -388,6 +388,8 @@ fn status(report: &Report) -> v1::MemberStatus {
         raft: report.raft.as_ref().map(raft),
         disk_high_water: report.is_disk_high_water,
         disk_stalled: report.is_disk_stalled,
+        sync_hung: report.is_sync_hung,
+        commit_stalled: report.is_commit_stalled,
         fenced: report.is_fenced,
         unknown_key: report.unknown_key.clone(),
         ..v1::MemberStatus::default()

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// Fields that differ between equal runs: ids, times, and values that depend on the number of writes.
-const LEFT_OUT: [&str; 22] = [
+const LEFT_OUT: [&str; 23] = [
     "certificateExpires",
     "clusterIP",
     "clusterIPs",
@@ -26,6 +26,7 @@ const LEFT_OUT: [&str; 22] = [
     "hash",
     "id",
     "lastTransitionTime",
+    "lossUnconfirmedSince",
     "lostSince",
     "managedFields",
     "node",

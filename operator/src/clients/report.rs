@@ -50,6 +50,8 @@ impl Report {
             capacity: capacity.map(capacity::read).map(Box::new),
             is_disk_high_water: status.disk_high_water,
             is_disk_stalled: status.disk_stalled,
+            is_sync_hung: status.sync_hung,
+            is_commit_stalled: status.commit_stalled,
             low_disk_bytes: Some(status.low_disk_bytes).filter(|bytes| *bytes > 0),
             source_usage: status.source_usage.map(|it| DataUsage {
                 memory_bytes: it.memory_bytes,
@@ -164,6 +166,7 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     };
     let lagging = raft.peers.iter().filter(|it| health(it) == Health::Lagging);
     let brief = lagging.filter(|peer| peer.lag_entries == 0);
+    let advancing = raft.catching_up.iter().filter(|it| it.advancing);
     let levels = raft.peers.iter().map(|peer| peer.feature_level_max);
     let has_all = raft.leads && raft.peers.len() + 1 == membership.members().len();
     Raft {
@@ -182,6 +185,7 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         catching_up: (raft.catching_up.iter())
             .filter_map(|it| Some((MemberId(it.member_id), catch_up(it)?)))
             .collect(),
+        advancing: advancing.map(|it| MemberId(it.member_id)).collect(),
         // Members of an earlier version report no term.
         position: (!leads_a_quorum && position.last.term > 0).then_some(position),
     }

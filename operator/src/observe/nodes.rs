@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use crds::names::label;
+use crds::status::{MemberStatus, Role};
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::{Node, Pod, PodSpec, Taint, Toleration};
 use kube::Client;
@@ -152,6 +153,34 @@ impl Nodes {
         let found = others.find(|(name, info)| info.accepts(name, &pod));
         found.map(|(name, _)| name.clone())
     }
+
+    /// If two members share a zone, returns the zones that have an eligible node for another. Members count where they
+    /// last ran, and new ones only once they vote, so that restarts and a move in progress change nothing.
+    pub fn free_zones(
+        &self,
+        members: &[MemberStatus],
+        pod: impl FnOnce() -> PodSpec,
+    ) -> BTreeSet<String> {
+        let placed = members
+            .iter()
+            .filter(|it| matches!(it.role, Role::Voter | Role::Leaving));
+        let used = Vec::from_iter(placed.filter_map(|it| it.node.as_deref()));
+        let zones = Vec::from_iter(used.iter().filter_map(|node| self.zone(node)));
+        if BTreeSet::from_iter(&zones).len() == zones.len() {
+            return BTreeSet::new();
+        }
+        let (pod, mut free) = (pod(), BTreeSet::new());
+        for (name, info) in &self.known().nodes {
+            if let Some(zone) = info.labels.get(ZONE)
+                && !free.contains(zone)
+                && !used.contains(&name.as_str())
+                && info.accepts(name, &pod)
+            {
+                free.insert(zone.clone());
+            }
+        }
+        free
+    }
 }
 
 fn summarize(node: Node) -> (String, NodeInfo) {
@@ -288,6 +317,27 @@ mod tests {
         assert!(!nodes.have_zones(&pod), "it may be opened again");
         nodes.apply(label("b", Some("b"), json!({})));
         assert!(nodes.have_zones(&pod));
+    }
+
+    #[test]
+    fn a_zone_is_free_if_one_of_its_nodes_would_take_a_new_member() {
+        let nodes = Nodes::default();
+        for name in ["a1", "a2", "b1", "c1", "c2", "d1"] {
+            let is_cordoned = ["c1", "d1"].contains(&name);
+            let mut node = node(name, json!({"unschedulable": is_cordoned}));
+            node.metadata.labels = Some([(ZONE.into(), name[..1].into())].into());
+            nodes.apply(Event::Apply(node));
+        }
+        let voter =
+            |node| json!({"id": 1, "pod": "", "role": "Voter", "health": "CaughtUp", "node": node});
+        let free = |used: &[&'static str]| {
+            let members = used
+                .iter()
+                .map(|node| serde_json::from_value(voter(*node)).unwrap());
+            Vec::from_iter(nodes.free_zones(&Vec::from_iter(members), PodSpec::default))
+        };
+        assert_eq!(free(&["a1", "a2", "b1"]), ["c"]);
+        assert!(free(&["a1", "b1"]).is_empty(), "nobody looks for one");
     }
 
     #[test]

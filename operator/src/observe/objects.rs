@@ -123,6 +123,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         state,
         is_kept: annotation(meta, annotation::KEPT).is_some(),
         is_taken: is_taken(meta),
+        may_change_zone: annotation(meta, annotation::REBALANCE_ZONES) == Some(label::TRUE),
         from_spec: resources::spec_metadata::read(meta),
         owner: owner(meta, cluster_uid),
         lifecycle: lifecycle(meta),

@@ -20,7 +20,8 @@ use crate::clients::objects::Namespace;
 use crate::clock;
 use crate::resources;
 use crate::world::{
-    Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key, uid,
+    Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key,
+    recorded, uid,
 };
 
 #[derive(Clone, Default)]
@@ -81,13 +82,21 @@ pub async fn observe(
     secrets::validate(namespace, cluster, credentials, is_due).await?;
     let nodes = pods.values().filter_map(|pod| pod.node.as_deref());
     let nodes: Vec<&str> = nodes.collect();
-    let leaving = nodes.iter().filter(|node| caches.nodes.is_leaving(node));
-    let draining_nodes = leaving.map(|node| (*node).to_owned()).collect();
+    // An evicted member's new pod has no node.
+    let last_nodes = recorded(cluster)
+        .members
+        .iter()
+        .filter_map(|it| it.node.as_deref());
+    let leaving = last_nodes
+        .chain(nodes.iter().copied())
+        .filter(|node| caches.nodes.is_leaving(node));
+    let draining_nodes = leaving.map(str::to_owned).collect();
     let old_nodes = old_nodes(client, &caches.nodes, &nodes, cluster).await;
     let common = || resources::pod::common(cluster);
     let is_spread = cluster.spec.scheduling.spread == Spread::Required;
     let has_zones = is_spread && caches.nodes.have_zones(&common());
     let free_node = caches.nodes.free(&nodes, common);
+    let free_zones = caches.nodes.free_zones(&recorded(cluster).members, common);
     let elsewhere = caches.restores_elsewhere.iter();
     let all_restores = elsewhere.chain([&caches.restores]);
     let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.all()).collect();
@@ -115,6 +124,7 @@ pub async fn observe(
         old_nodes,
         has_zones,
         free_node,
+        free_zones,
         on_excluded_nodes,
         backups,
         restore: restore(namespace, cluster).await?,

@@ -9,7 +9,6 @@
 //! Removing the label first would leave the old count in place and allow voters to be evicted.
 
 use crds::MemberId;
-use crds::status::Health;
 
 use crate::actions::ObjectAction;
 use crate::plan::draft::Draft;
@@ -54,15 +53,12 @@ fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
     if draft.operation().is_some() || !draft.identity.initialized {
         return Some(closed);
     }
-    let Some(leader) = draft.leader.filter(|it| !it.raft.membership.is_joint()) else {
+    if draft.leader.is_none_or(|it| it.raft.membership.is_joint()) {
         return Some(closed);
-    };
+    }
     let mut down: Vec<MemberId> = voters.iter().copied().collect();
-    let health = |voter: MemberId| leader.steady_health(voter, draft.known(voter));
     down.retain(|voter| {
-        health(*voter) != Some(Health::CaughtUp)
-            || draft.observed.is_disk_stalled(*voter)
-            || !is_running(draft, *voter)
+        !draft.plan.health.member(*voter).is_healthy() || !is_running(draft, *voter)
     });
     if !down.is_empty() {
         draft.wait(Waiting::VotersDown(down));

@@ -9,9 +9,6 @@ use super::draft::Draft;
 use super::waiting::Waiting;
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(leader) = draft.leader else {
-        return;
-    };
     let (mut awaited, mut down): (BTreeSet<MemberId>, BTreeSet<MemberId>) = Default::default();
     for wait in &draft.plan.waiting {
         match wait {
@@ -23,12 +20,17 @@ pub fn plan(draft: &mut Draft<'_>) {
             _ => {}
         }
     }
-    for (member, progress) in &leader.raft.catching_up {
-        if awaited.contains(member) && progress.is_gaining() {
+    let behind = draft
+        .plan
+        .health
+        .members()
+        .filter_map(|(id, it)| Some((id, it.catch_up.clone()?)));
+    for (member, progress) in Vec::from_iter(behind) {
+        if awaited.contains(&member) && progress.is_gaining() {
             draft.extend_deadline();
         }
-        if awaited.contains(member) || down.contains(member) {
-            draft.wait(Waiting::Behind(*member, progress.clone()));
+        if awaited.contains(&member) || down.contains(&member) {
+            draft.wait(Waiting::Behind(member, progress));
         }
     }
 }

@@ -8,6 +8,7 @@ use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::health::StoreHealth;
 use super::remedy::{Desired, Remedies};
 use super::reports::{
     AccessState, BackupReadiness, Condition, QuotaState, RotationProgress, Scaling,
@@ -25,6 +26,8 @@ pub const OPERATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(10
 pub struct Plan {
     /// Status with the progress that must be recorded before any action is taken.
     pub progress: TaskStoreClusterStatus,
+    /// What the plan was made from, and status reports.
+    pub health: StoreHealth,
     pub actions: Vec<Action>,
     pub waiting: Vec<Waiting>,
     pub wake_at: Option<Timestamp>,
@@ -78,8 +81,10 @@ pub struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub fn new(cluster: &'a TaskStoreCluster, observed: &'a Observed, now: Timestamp) -> Self {
         let recorded = world::recorded(cluster);
+        let leader = observed.leader(recorded);
         let plan = Plan {
             progress: recorded.clone(),
+            health: StoreHealth::of(recorded, observed, leader, now),
             ..Plan::default()
         };
         let mut draft = Self {
@@ -89,7 +94,7 @@ impl<'a> Draft<'a> {
             names: Names(world::cluster_name(cluster)),
             identity: world::identity(cluster).unwrap_or(&PLACEHOLDER),
             recorded,
-            leader: observed.leader(recorded),
+            leader,
             desired: Desired::of(cluster, observed, now),
             remedies: BTreeMap::new(),
             plan,

@@ -10,6 +10,9 @@ mod budget;
 mod catch_up;
 mod change;
 mod draft;
+mod due;
+pub mod health;
+mod hung_disks;
 mod init;
 pub mod loss;
 mod maintenance;
@@ -44,6 +47,7 @@ pub use draft::Plan;
 pub use maintenance::hibernation::is_hibernated;
 pub use pod_diff::{DesiredPod, PodChange, outdated};
 pub use replace::spread::spread_paused_until;
+pub use replace::zones::ZoneSkew;
 pub use roster::{MemberRole, is_restoring_in_place, roster};
 pub use waiting::{Ends, Waiting, patience_ends};
 
@@ -65,7 +69,9 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
         }
     }
     catch_up::plan(&mut draft);
+    hung_disks::plan(&mut draft);
     draft.wake_when_overdue();
+    draft.wake_when_timer_expires();
     draft.plan
 }
 

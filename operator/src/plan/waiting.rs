@@ -6,6 +6,7 @@ use crds::catch_up::CatchUp;
 use crds::conditions::{State, get};
 use crds::destination::Lineage;
 use crds::predecessor::Predecessor;
+use crds::validate::REPLACEMENTS_PER_HOUR_MAX;
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 use settings::entry_name::EntryName;
@@ -97,8 +98,10 @@ described_enum! {
         ));
 
         UnlistedVolumes(names: Vec<String>) => stall(Reason::AdoptionBlocked, format!(
-            "found PVCs of a previous cluster with this name that are not in spec.recovery.fromClaims ({}): remove \
-             the field to adopt them, add them to it, or label them taskstore.dev/retired=true",
+            "found PVCs of a previous cluster with this name that are not in spec.recovery.fromClaims ({}); they \
+             have not been inspected, and are empty after a restore without volume data; if the field is left over \
+             from an earlier recovery, remove it: they are then adopted if they have data; otherwise add them to it, \
+             or label them taskstore.dev/retired=true",
             names.join(", "),
         ));
 
@@ -174,17 +177,10 @@ described_enum! {
             names.list(members),
         ));
 
-        Unschedulable {
-            members: Vec<MemberId>,
-            problem: String,
-            /// The cause is the required anti-affinity between members.
-            lacks_node: bool
-        } => {
-            let missing = match lacks_node {
-                true => "; spec.scheduling.spread is Required, so each member needs its own node: add a node",
-                false => "",
-            };
-            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {problem}{missing}", names.list(members)))
+        /// `problem` is the scheduler's message.
+        Unschedulable { member: MemberId, hint: Option<String>, problem: String } => {
+            let hint = hint.as_ref().map_or(String::new(), |it| format!("; {it}; the scheduler reports"));
+            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}{hint}: {problem}", names.of(*member)))
         };
 
         FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
@@ -333,9 +329,23 @@ described_enum! {
             "{} will be replaced at {} unless it recovers first", names.of(*member), rfc3339(*at),
         ));
 
-        ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
-            "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; it will be replaced \
-             at {} unless it recovers first", names.of(*member), rfc3339(*at),
+        /// `needed` is the limit that would allow the replacement now.
+        ReplacementLimit { member: MemberId, max: i32, needed: usize, at: Timestamp } => {
+            let raise = match i32::try_from(*needed).is_ok_and(|it| it <= REPLACEMENTS_PER_HOUR_MAX) {
+                true => format!("raise it to {needed}, or "),
+                false => String::new(),
+            };
+            wait(Reason::ReplacementLimit, format!(
+                "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; {raise}the member \
+                 will be replaced at {} unless it recovers first", names.of(*member), rfc3339(*at),
+            ))
+        };
+
+        ReplacementsHeld =>
+            wait(Reason::WaitingForQuorum, "no member is replaced while the store cannot commit");
+
+        DisksHung(members: Vec<MemberId>) => degraded(Reason::DiskStalled, format!(
+            "disks have hung for over 30 seconds: {}", names.list(members),
         ));
 
         /// The member may only be restarting.
@@ -521,6 +531,14 @@ described_enum! {
 impl Waiting {
     pub fn reason(&self) -> Reason {
         self.info(Names::default()).condition.1
+    }
+
+    /// Whether the message ends with a long text from Kubernetes.
+    pub fn quotes_kubernetes(&self) -> bool {
+        matches!(
+            self,
+            Self::Unschedulable { .. } | Self::PodsStarting(_, Some(_))
+        )
     }
 
     pub fn message(&self, names: Names<'_>) -> String {

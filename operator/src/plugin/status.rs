@@ -3,9 +3,10 @@
 
 use anyhow::Result;
 use crds::capacity::CapacityStatus;
+use crds::conditions::{self, State};
 use crds::split::Ownership;
-use crds::status::{MemberStatus, TaskStoreClusterStatus};
-use crds::{MemberId, TaskStoreCluster};
+use crds::status::{Health, MemberStatus, TaskStoreClusterStatus};
+use crds::{ConditionType, MemberId, TaskStoreCluster};
 use taskstore_wire::v1;
 
 use super::admin::{AdminConnector, leader};
@@ -39,7 +40,11 @@ pub fn render(
     live: &Result<(MemberId, v1::RaftStatus)>,
 ) -> String {
     let (status, names) = (recorded(cluster), Names(cluster_name(cluster)));
-    let mut text = format!(
+    let ready = conditions::get(&status.conditions, ConditionType::Ready);
+    let outage = ready.filter(|it| it.status == State::False.as_str());
+    let mut text =
+        String::from_iter(outage.map(|it| format!("{name} is not Ready: {}\n", it.message)));
+    text += &format!(
         "{name}: {} of {} voters Ready, {} desired\n",
         status.ready_replicas, status.replicas, cluster.spec.replicas
     );
@@ -85,7 +90,7 @@ pub fn render(
 
 fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let header = [
-        "MEMBER", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
+        "MEMBER", "ROLE", "HEALTH", "DISK", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
@@ -98,6 +103,7 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
             member.pod.clone(),
             role,
             format!("{:?}", member.health),
+            disk(member).to_owned(),
             or_none(&since),
             or_none(&member.node),
             or_none(&member.zone),
@@ -106,6 +112,16 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
         ]
     });
     table(header, rows)
+}
+
+/// The leader counts a member as caught up or lagging only while it hears from it, also about its disk.
+fn disk(member: &MemberStatus) -> &'static str {
+    match member.health {
+        _ if member.disk_hung => "hung",
+        _ if member.disk_stalled => "stalled",
+        Health::CaughtUp | Health::Lagging => "ok",
+        _ => "-",
+    }
 }
 
 fn capacity(capacity: &CapacityStatus, names: Names<'_>) -> String {

@@ -133,6 +133,19 @@ pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
     cluster.spec.image.as_deref().unwrap_or(default)
 }
 
+/// Without `spec.image`, a member's pod returns with the image in status, so that evictions do not upgrade a store.
+pub fn member_image<'a>(
+    cluster: &'a TaskStoreCluster,
+    member: MemberId,
+    default: &'a str,
+) -> &'a str {
+    let known = recorded(cluster).members.iter().find(|it| it.id == member);
+    image(
+        cluster,
+        known.and_then(|it| it.image.as_deref()).unwrap_or(default),
+    )
+}
+
 /// Renders a representative member pod.
 pub fn common(cluster: &TaskStoreCluster) -> PodSpec {
     spec(cluster, &Identity::PLACEHOLDER, "", StartMode::Serve)

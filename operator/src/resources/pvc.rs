@@ -1,6 +1,6 @@
 //! Builds a member's PVC.
 
-use crds::names::{self, annotation};
+use crds::names::{self, annotation, label};
 use crds::template::TemplateMetadata;
 use crds::{MemberId, TaskStoreCluster, quantity};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -27,7 +27,10 @@ pub fn build(
     let name = names::volume_claim(cluster_name(cluster), member);
     let own = ObjectMeta {
         labels: Some(member_labels(cluster, cluster_id, member)),
-        annotations: Some(string_map([(annotation::STORAGE, &settings(cluster))])),
+        annotations: Some(string_map([
+            (annotation::STORAGE, &settings(cluster)),
+            (annotation::REBALANCE_ZONES, label::TRUE),
+        ])),
         owner_references: owner_of_data(cluster),
         ..metadata(cluster, name)
     };

@@ -150,7 +150,20 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return no(Reason::Deleting, "the cluster is being deleted");
     }
     if !view.is_initialized() {
-        return not_initialized();
+        let Some(predecessor) = &status.predecessor else {
+            return not_initialized();
+        };
+        let message = format!(
+            "the store is recovering cluster {} from the bucket; see the Progressing condition",
+            predecessor.cluster_id
+        );
+        return no(Reason::NotInitialized, message);
+    }
+    if let Some(stall) = view.plan.health.commit_stall {
+        return no(
+            Reason::CannotCommit,
+            outage::cannot_commit(view, status, stall),
+        );
     }
     if view.leader.is_none() {
         let remedy = outage::remedy(view).map_or(String::new(), |it| format!(": {}", it.message));
@@ -293,7 +306,9 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     if let Some(stalled) = outage_remedy(view).or_else(superseded) {
         return stalled;
     }
-    let waits = Vec::from_iter(plan.waiting.iter().map(|it| it.message(view.names)));
+    let mut waits = Vec::from_iter(&plan.waiting);
+    waits.sort_by_key(|it| it.quotes_kubernetes());
+    let waits = Vec::from_iter(waits.iter().map(|it| it.message(view.names)));
     if let Some(wait) = stalled::wait(view) {
         return yes(wait.reason(), waits.join("; "));
     }

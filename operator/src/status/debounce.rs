@@ -52,8 +52,10 @@ fn may_be_serving(old: &Status, next: &Status, observed: &Observed) -> bool {
     let serves = |pod: &Pod| pod.is_up() && pod.start == StartMode::Serve;
     let is_up = |voter| observed.pod_of(voter).is_some_and(serves);
     let membership = next.membership.as_ref();
-    matches!(reason, Some(Reason::NoLeader | Reason::MembersNotReady))
-        && is_true(&old.conditions, ConditionType::Ready)
+    matches!(
+        reason,
+        Some(Reason::NoLeader | Reason::MembersNotReady | Reason::CannotCommit)
+    ) && is_true(&old.conditions, ConditionType::Ready)
         && old.identity == next.identity
         && membership.is_some_and(|known| quorum::is_quorum(known, is_up))
 }

@@ -45,10 +45,11 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return yes(Reason::DrainWaiting, message);
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
-        if let Some(PodProblem::Unschedulable(message)) = &pod.problem {
+        if let Some(problem @ PodProblem::Unschedulable(_)) = &pod.problem {
             let message = format!(
-                "{} cannot be scheduled: {message}",
-                view.names.of(pod.member)
+                "{} cannot be scheduled: {}",
+                view.names.of(pod.member),
+                problem.summary()
             );
             return yes(Reason::MemberUnschedulable, message);
         }
@@ -108,6 +109,13 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("{message}; {}", rebalance_note(view));
         return yes(Reason::VotersShareNode, message);
     }
+    let wanted = view.cluster.spec.replicas;
+    if status.replicas == 1 && wanted > 1 {
+        let message = format!(
+            "only 1 of {wanted} members votes so far, so the store is not highly available yet"
+        );
+        return yes(Reason::SingleReplica, message);
+    }
     if status.replicas == 1 {
         let message = "a single replica is not highly available and has no PodDisruptionBudget";
         return yes(Reason::SingleReplica, message);
@@ -154,16 +162,17 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
 }
 
 fn rebalance_note(view: &View<'_>) -> String {
-    let paused_until = spread_paused_until(&view.plan.progress);
-    let paused_until = paused_until.filter(|until| *until > view.now);
-    match (&view.observed.free_node, paused_until) {
-        (None, _) => "no other eligible node is known".to_owned(),
-        (Some(_), Some(until)) => {
-            let at = rfc3339(until);
-            format!("the last attempt to move one found no better node; retrying at {at}")
-        }
-        (Some(_), None) => {
-            "one of them will be replaced by a new member on another node".to_owned()
-        }
+    if view.observed.free_node.is_none() {
+        return "no other eligible node is known".to_owned();
     }
+    let planned = || "one of them will be replaced by a new member on another node".to_owned();
+    cooldown_note(view).unwrap_or_else(planned)
+}
+
+pub fn cooldown_note(view: &View<'_>) -> Option<String> {
+    let until = spread_paused_until(&view.plan.progress).filter(|until| *until > view.now)?;
+    let at = rfc3339(until);
+    Some(format!(
+        "the last attempt to move one found no better node; retrying at {at}"
+    ))
 }

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::status::{Health, MemberStatus, Role};
+use crds::status::{MemberStatus, Role};
 use crds::{MemberId, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::View;
-use crate::plan::{MemberRole, is_restoring_in_place, loss, roster};
-use crate::world::{Phase, VolumeState, cluster_name, recorded};
+use crate::plan::health::Disk;
+use crate::plan::{DesiredPod, MemberRole, PodChange, is_restoring_in_place, roster};
+use crate::world::{VolumeState, cluster_name, recorded};
 
 pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
     let (observed, progress) = (view.observed, &view.plan.progress);
@@ -18,12 +19,18 @@ pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
     });
     let in_use = in_use.map(|volume| volume.member);
     let ids: BTreeSet<MemberId> = roster.keys().copied().chain(in_use).collect();
+    let desired = DesiredPod::of(view.cluster, observed, view.now);
     ids.into_iter()
-        .map(|id| member(view, &roster, id))
+        .map(|id| member(view, &roster, &desired, id))
         .collect()
 }
 
-fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId) -> MemberStatus {
+fn member(
+    view: &View<'_>,
+    roster: &BTreeMap<MemberId, MemberRole>,
+    desired: &DesiredPod<'_>,
+    id: MemberId,
+) -> MemberStatus {
     let (cluster, observed, progress) = (view.cluster, view.observed, &view.plan.progress);
     let mut old = recorded(cluster).members.iter();
     let before = old.find(|known| known.id == id);
@@ -34,8 +41,8 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
         None if is_restoring_in_place(progress, id) => Role::Joining,
         None => Role::Leaving,
     };
-    let health = health(view, id, before);
-    let is_as_before = |known: &&MemberStatus| known.role == role && known.health == health;
+    let health = view.plan.health.member(id);
+    let is_as_before = |known: &&MemberStatus| known.role == role && known.health == health.state;
     let since = before.filter(is_as_before);
     let since = since.and_then(|known| known.since.clone());
     // The first PVC UID is kept for good, to detect a recreated PVC. Until the identity is recorded, the PVC may belong
@@ -46,10 +53,9 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
     let restored = restored.filter(|pod| view.is_initialized() && observed.is_restored(pod));
     let known_volume = restored.map(|pod| pod.volume_uid.clone());
     let known_volume = known_volume.or_else(|| before?.pvc_uid.clone());
-    // The timer restarts after a failover, an operator restart or a pause.
-    let leader = view.leader;
-    let leader = leader.filter(|_| role != Role::Leaving && !cluster.spec.paused);
-    let lost_since = leader.and_then(|it| loss::since(observed, &it, id, before, view.now));
+    // A pause and hibernation restart the timer, however short they are.
+    let is_watched = role != Role::Leaving && !cluster.spec.paused && !view.is_hibernated();
+    let timer = health.timer.filter(|_| is_watched);
     // Keep the last node while the pod is recreated, because the volume may be pinned there.
     let pod = observed.pod_of(id);
     let (node, zone) = pod.map_or((None, None), |pod| (pod.node.clone(), pod.zone.clone()));
@@ -63,30 +69,36 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
         node: node.or_else(|| before?.node.clone()),
         zone: zone.or_else(|| before?.zone.clone()),
         role,
-        health,
-        catch_up: view
-            .leader
-            .and_then(|it| it.raft.catching_up.get(&id).cloned()),
-        disk_stalled: observed.is_disk_stalled(id),
+        health: health.state,
+        catch_up: health.catch_up.clone(),
+        disk_stalled: health.disk >= Disk::Stalled,
+        disk_hung: health.disk == Disk::Hung,
         since: Some(since.unwrap_or(Time(view.now))),
-        lost_since: lost_since.map(Time),
+        lost_since: timer.map(|it| Time(it.since)),
+        loss_unconfirmed_since: timer.and_then(|it| it.unconfirmed_since).map(Time),
+        image: image(view, desired, id, before),
         version: version.or_else(|| before?.version.clone()),
     }
 }
 
-/// Precedence: the member's report of an unusable or blank volume, the leader's report, the member's phase.
-fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Health {
-    let volume = view.observed.volume_of(id).map(|volume| volume.state);
-    let by_leader = view.leader.and_then(|it| it.steady_health(id, before));
-    match (view.observed.phase_of(id), by_leader) {
-        (Some(Phase::Damaged), _) => Health::Damaged,
-        (Some(Phase::TooOld { .. }), _) => Health::TooOld,
-        (Some(Phase::Blank), _) if volume == Some(VolumeState::Formatted) => Health::Blank,
-        (Some(Phase::Blank), _) => Health::Starting,
-        (_, Some(health)) => health,
-        (Some(Phase::Starting | Phase::Empty | Phase::Recovering), None) => Health::Starting,
-        // A leader election must not flip the health of a serving member.
-        (Some(Phase::Serving), None) => before.map_or(Health::Starting, |known| known.health),
-        (_, None) => Health::Unknown,
+/// Returns the image that the member's pod returns with. One that has never started may be the reason for deleting the
+/// pod. An outdated pod is recreated as part of its rolling update, which takes the default image.
+fn image(
+    view: &View<'_>,
+    desired: &DesiredPod<'_>,
+    id: MemberId,
+    before: Option<&MemberStatus>,
+) -> Option<String> {
+    let is_outdated = |pod| {
+        matches!(
+            desired.change(pod),
+            Some(PodChange::Template | PodChange::Image)
+        )
+    };
+    match view.observed.present_pod(id) {
+        _ if view.cluster.spec.image.is_some() => None,
+        Some(pod) if is_outdated(pod) => None,
+        Some(pod) if pod.runs() && pod.started_image == pod.image => Some(pod.image.clone()),
+        _ => before?.image.clone(),
     }
 }

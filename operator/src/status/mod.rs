@@ -19,9 +19,10 @@ mod stalled;
 mod standby;
 pub mod transitions;
 mod view;
+mod zones;
 
-use crds::conditions::{get, is_true};
-use crds::status::{Health, MemberStatus, Role, Summary, Template};
+use crds::conditions::{State, get, is_true};
+use crds::status::{MemberStatus, Role, Summary, Template};
 use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus, Violation, names};
 use jiff::Timestamp;
 
@@ -82,6 +83,7 @@ pub fn next(
         ..progress.clone()
     };
     conditions::set_all(&mut status, &view);
+    summarize_degraded(&mut status);
     // GitOps tools ignore the conditions of an earlier generation.
     if failure.is_none() || is_true(&status.conditions, ConditionType::Stalled) {
         status.observed_generation = cluster.metadata.generation;
@@ -110,8 +112,18 @@ pub fn invalid(
     );
     updates.push((ConditionType::Progressing, rejection));
     conditions::write(&mut status, cluster, updates, |_| true, now);
+    summarize_degraded(&mut status);
     status.observed_generation = cluster.metadata.generation;
     status
+}
+
+/// A printer column cannot select a condition by both its type and its status.
+fn summarize_degraded(status: &mut TaskStoreClusterStatus) {
+    let degraded = get(&status.conditions, ConditionType::Degraded)
+        .filter(|it| it.status == State::True.as_str());
+    if let Some(summary) = &mut status.summary {
+        summary.degraded = degraded.map(|it| it.reason.clone());
+    }
 }
 
 fn template(observed: &Observed) -> Option<Template> {
@@ -125,12 +137,14 @@ fn template(observed: &Observed) -> Option<Template> {
 }
 
 fn summary(view: &View<'_>, members: &[MemberStatus], voters: usize) -> Summary {
-    let is_healthy =
-        |member: &&MemberStatus| member.role == Role::Voter && member.health == Health::CaughtUp;
+    let is_healthy = |member: &&MemberStatus| {
+        member.role == Role::Voter && view.plan.health.member(member.id).is_healthy()
+    };
     let healthy = members.iter().filter(is_healthy).count();
     let versions = members.iter().filter_map(|member| member.version.as_ref());
     let version = versions.clone().min().zip(versions.max());
     Summary {
+        degraded: None,
         used: capacity::used(view),
         members: Some(format!("{healthy}/{voters}")),
         version: version.map(|(first, last)| match first == last {

@@ -2,16 +2,16 @@
 
 use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus};
 
-use super::divergence;
 use super::protection::unprotected;
 use super::view::View;
+use super::{divergence, zones};
 use crate::plan::reports::{Condition, yes};
 use crate::world::{predecessors, rfc3339};
 
 pub fn all(
     view: &View<'_>,
     status: &TaskStoreClusterStatus,
-) -> [(ConditionType, Option<Condition>); 4] {
+) -> [(ConditionType, Option<Condition>); 5] {
     [
         (
             ConditionType::Diverged,
@@ -27,6 +27,7 @@ pub fn all(
                 .or_else(|| own_id_ignored(view.cluster, status))
                 .or_else(|| backup_conflict(status)),
         ),
+        (ConditionType::ZonesSkewed, zones::skewed(view, status)),
         (ConditionType::FeatureLevelHeld, level_held(status)),
     ]
 }

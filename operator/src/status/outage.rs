@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use crds::job::{ClaimsStep, Job};
-use crds::{MemberId, Reason};
+use crds::status::Role;
+use crds::{MemberId, Reason, TaskStoreClusterStatus};
 
 use super::view::View;
+use crate::plan::health::{CommitStall, Disk};
 use crate::plan::loss::{self, Loss};
 use crate::world::{Phase, Pod, recreate_from};
 
@@ -58,6 +60,39 @@ pub fn remedy(view: &View<'_>) -> Option<Remedy> {
         return Some(recreated(view, &voters));
     }
     is_down.then(|| lost(view, &voters).unwrap_or_else(|| Remedy::new(stopped(view, &voters))))
+}
+
+/// Describes a store whose members run, but commit nothing.
+pub fn cannot_commit(
+    view: &View<'_>,
+    status: &TaskStoreClusterStatus,
+    stall: CommitStall,
+) -> String {
+    let mut message = "the store takes no writes".to_owned();
+    if let CommitStall::ReportedBy(leader) = stall {
+        message += &format!(
+            ": leader {} has committed nothing for 30 seconds",
+            view.names.of(leader)
+        );
+    }
+    for (disk, label) in [(Disk::Hung, "hung"), (Disk::Stalled, "stalled")] {
+        let voters = status
+            .members
+            .iter()
+            .filter(|it| it.role == Role::Voter)
+            .map(|it| &it.id);
+        let voters = view
+            .names
+            .list(voters.filter(|it| view.plan.health.member(**it).disk == disk));
+        if !voters.is_empty() {
+            message += &format!("; {label} disks: {voters}");
+        }
+    }
+    // The other remedies assume that the members' disks work.
+    match status.recovery.as_ref().and_then(|_| remedy(view)) {
+        Some(remedy) => format!("{message}; {}", remedy.message),
+        None => message,
+    }
 }
 
 fn starts_store(job: &Job) -> bool {

@@ -33,7 +33,7 @@ pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> 
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
     use ConditionType::{
         BackupConflict, CapacityAvailable, Diverged, QuotasReady, ScalingLimited, TakeoverReady,
-        Unprotected,
+        Unprotected, ZonesSkewed,
     };
     let mut all = operations(old, new, names);
     all.extend(search(old, new));
@@ -58,6 +58,7 @@ pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> 
         TakeoverReady,
         Unprotected,
         BackupConflict,
+        ZonesSkewed,
     ];
     for next in kinds.into_iter().filter_map(|it| condition(old, new, it)) {
         // Several conditions may report one problem.

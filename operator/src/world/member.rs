@@ -72,6 +72,10 @@ pub struct Report {
     pub capacity: Option<Box<Capacity>>,
     pub is_disk_high_water: bool,
     pub is_disk_stalled: bool,
+    /// Earlier versions set neither this nor `is_commit_stalled`.
+    pub is_sync_hung: bool,
+    /// The member leads, and has committed nothing for 30 s although entries wait.
+    pub is_commit_stalled: bool,
     /// The size of the file system, while its free space nears the high-water mark.
     pub low_disk_bytes: Option<u64>,
     /// The most data that a restore or a standby has to hold.
@@ -134,6 +138,8 @@ pub struct Raft {
     pub briefly_lagging: Vec<MemberId>,
     /// The other lagging peers. A leader of an earlier version reports none.
     pub catching_up: BTreeMap<MemberId, CatchUp>,
+    /// Those of them that have stored or applied something in the last 30 s, even on a stalled disk.
+    pub advancing: Vec<MemberId>,
     /// `None` while the member leads a quorum, because it would change with every write.
     pub position: Option<LogPosition>,
     pub feature_level: Level,

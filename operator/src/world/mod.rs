@@ -70,7 +70,7 @@ pub struct Observed {
     pub members: BTreeMap<MemberId, Member>,
     /// The result of the last comparison of the members' states.
     pub verdict: comparison::Verdict,
-    /// Nodes with pods of this cluster that are cordoned or tainted for removal. Empty if the operator may not watch
+    /// The members' current or last nodes that are cordoned or tainted for removal. Empty if the operator may not watch
     /// nodes.
     pub draining_nodes: BTreeSet<String>,
     /// Nodes with pods of this cluster that run Kubernetes older than 1.32. Set only if the spec is affected by that.
@@ -80,6 +80,9 @@ pub struct Observed {
     /// An eligible node without a pod of this cluster. Set only while two pods share a node, and only if the operator
     /// may watch nodes.
     pub free_node: Option<String>,
+    /// The zones that have an eligible node for another member. Set only while two members share a zone, and only
+    /// if the operator may watch nodes.
+    pub free_zones: BTreeSet<String>,
     /// Members whose current or last node is not known to match the spec's node selector and required node affinity.
     pub on_excluded_nodes: BTreeSet<MemberId>,
     /// The TaskStoreRestore that provides the cluster's initial data, until that restore has finished.
@@ -230,10 +233,6 @@ impl Observed {
 
     pub fn is_any_fenced(&self) -> bool {
         self.members.keys().any(|member| self.was_fenced(*member))
-    }
-
-    pub fn is_disk_stalled(&self, member: MemberId) -> bool {
-        self.report_of(member).is_some_and(|it| it.is_disk_stalled)
     }
 
     pub fn is_rotating(&self) -> bool {

@@ -165,6 +165,14 @@ impl PodProblem {
         }
     }
 
+    /// Omits the scheduler's note on preemption, which goes through all nodes again.
+    pub fn summary(&self) -> &str {
+        let message = self.message();
+        message
+            .split_once(" preemption: ")
+            .map_or(message, |(cause, _)| cause.trim_end_matches(['.', ',']))
+    }
+
     /// Only the scheduler's message says so.
     pub fn lacks_memory(&self) -> bool {
         matches!(self, Self::Unschedulable(message) if message.contains("Insufficient memory"))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Health, LogId, MemberStatus, Membership};
+use crds::status::{Health, LogId, Membership};
 
 use super::budget::Budget;
 use super::member::Raft;
@@ -63,13 +63,9 @@ impl<'a> Leader<'a> {
         member == self.id || self.raft.peers.get(&member) == Some(&Health::CaughtUp)
     }
 
-    /// A member's health for status and the PDB, which must not flap: one that was caught up stays so through brief lag.
-    pub fn steady_health(&self, member: MemberId, before: Option<&MemberStatus>) -> Option<Health> {
-        let was_caught_up = before.is_some_and(|it| it.health == Health::CaughtUp);
-        match member == self.id || was_caught_up && self.raft.briefly_lagging.contains(&member) {
-            true => Some(Health::CaughtUp),
-            false => self.raft.peers.get(&member).copied(),
-        }
+    pub fn is_sending_snapshot(&self, member: MemberId) -> bool {
+        let progress = self.raft.catching_up.get(&member);
+        progress.is_some_and(|it| it.percent.is_some())
     }
 
     /// Whether the member lags under a leader of an earlier version, which reports no progress.

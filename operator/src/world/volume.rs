@@ -27,6 +27,8 @@ pub struct Volume {
     pub is_kept: bool,
     /// This PVC, by UID, was adopted through `spec.recovery.fromClaims`.
     pub is_taken: bool,
+    /// Whether the member may be moved to another zone.
+    pub may_change_zone: bool,
     /// The labels and annotations that came from `spec.storage`.
     pub from_spec: TemplateMetadata,
     pub owner: Owner,

@@ -198,3 +198,59 @@ fn a_lagging_voter_blocks_evictions_unless_its_lag_is_brief() {
     world.run();
     assert_eq!(min_available(&world), 2);
 }
+
+fn replacing_on_drain() -> World {
+    let mut world = World::settled_with(3);
+    world.edit(|cluster| cluster.spec.replacement.on_drain = OnDrain::Replace);
+    world.run();
+    world
+}
+
+/// Evicts a member while only its node is cordoned. Returns whether it was replaced at once.
+fn is_replaced_on_drain(world: &mut World, member: MemberId) -> bool {
+    world.cordoned = Vec::from_iter(world.objects.node_of(member).cloned());
+    world.run();
+    assert!(world.evict(member));
+    world.run();
+    !world.voters().contains(&member)
+}
+
+#[test]
+fn drains_replace_each_member_once_an_hour_whatever_the_limit() {
+    let mut world = replacing_on_drain();
+    let replaced = [1, 2, 3, 4].map(|number| is_replaced_on_drain(&mut world, m(number)));
+    assert_eq!(replaced, [true, true, true, false]);
+    let waits = world.waits().join("; ");
+    assert!(
+        waits.contains("maxPerHour (1)") && waits.contains("raise it to 4"),
+        "{waits}"
+    );
+}
+
+#[test]
+fn an_unschedulable_member_keeps_the_limit_unless_its_node_is_cordoned() {
+    let mut world = replacing_on_drain();
+    assert!(is_replaced_on_drain(&mut world, m(1)));
+    world.cordoned.clear();
+    world.full.push("n2".into());
+    assert!(world.evict(m(2)));
+    world.run();
+    assert_eq!(world.voters(), [2, 3, 4].map(m));
+}
+
+#[test]
+fn drains_keep_the_limit_from_a_failed_replacement_until_one_succeeds() {
+    let mut world = replacing_on_drain();
+    world.raft.slow.insert(m(4));
+    assert!(!is_replaced_on_drain(&mut world, m(1)));
+    world.lose_volume(m(4));
+    world.run();
+    world.run_after(300);
+    assert_eq!(
+        (world.raft.given.len(), world.status().operation),
+        (4, None)
+    );
+    world.run_after(3_300);
+    assert_eq!(world.voters(), [2, 3, 5].map(m));
+    assert!(is_replaced_on_drain(&mut world, m(2)));
+}

@@ -15,7 +15,7 @@ use crate::world::{World, m};
 const CLAIMS: &str = "[demo-1-1, demo-1-2, demo-1-3]";
 
 /// Returns `STATUS REASON: MESSAGE`, or nothing if the condition is absent.
-fn says(world: &World, kind: ConditionType) -> String {
+pub fn says(world: &World, kind: ConditionType) -> String {
     let status = world.status();
     let known = get(&status.conditions, kind);
     known.map_or(String::new(), |it| {
@@ -24,12 +24,12 @@ fn says(world: &World, kind: ConditionType) -> String {
 }
 
 #[track_caller]
-fn assert_says(world: &World, kind: ConditionType, start: &str, words: &str) {
+pub fn assert_says(world: &World, kind: ConditionType, start: &str, words: &str) {
     let said = says(world, kind);
     assert!(said.starts_with(start) && said.contains(words), "{said}");
 }
 
-fn pods(world: &World) -> Vec<String> {
+pub fn pods(world: &World) -> Vec<String> {
     let pods = world.objects.present_pods();
     pods.map(|pod| pod.uid.clone()).collect()
 }
@@ -225,7 +225,7 @@ fn a_store_that_is_down_names_the_action_that_brings_it_back() {
 }
 
 /// Writes the status for a changed view, as a reconcile does. Returns the end of the grace period.
-fn glimpse(
+pub fn glimpse(
     world: &mut World,
     debounce: &mut Debounce,
     change: impl FnOnce(&mut Observed),

@@ -17,8 +17,10 @@ mod first_reports;
 mod from_pvcs;
 mod gitops;
 mod health;
+mod hung_disks;
 mod in_place;
 mod migration;
+mod operator_upgrade;
 mod placement;
 mod plan;
 mod plugin;
@@ -41,6 +43,7 @@ mod standby;
 mod streams;
 mod upgrades;
 mod world;
+mod zones;
 
 /// The tests copy and drop worlds all the time: the default allocator took a sixth of their time.
 #[global_allocator]

@@ -51,6 +51,25 @@ fn a_successor_takes_the_node_of_the_member_that_it_replaces() {
     assert_eq!(node(&world, m(5)), left);
 }
 
+#[test]
+fn the_text_of_the_scheduler_comes_last_and_without_its_note_on_preemption() {
+    let mut world = World::settled_with(3);
+    world.cordoned.push("n2".into());
+    assert!(world.evict(m(2)));
+    world.run();
+    let text = "0/4 nodes are available: 1 node(s) were unschedulable. preemption: 0/4 nodes are available: 4 \
+                Preemption is not helpful for scheduling.";
+    world.pod_mut(m(2)).problem = Some(PodProblem::Unschedulable(text.into()));
+    world.reconcile();
+    for kind in [ConditionType::Progressing, ConditionType::Degraded] {
+        let message = world.condition(kind).message;
+        assert!(
+            message.ends_with("1 node(s) were unschedulable"),
+            "{message}"
+        );
+    }
+}
+
 /// The pods of the first renderer are kept apart from all members without exception.
 #[test]
 fn status_says_that_a_node_is_missing() {

@@ -1,12 +1,13 @@
 //! Tests `whenRecreated` and BackupConflict. The world itself fails a bootstrap beside a predecessor, and `crash_plans`
 //! runs a recovery with every fault at every effect.
 
-use crds::ConditionType::{BackupConflict, Progressing, Quorate, Ready, Stalled};
+use crds::ConditionType::{BackupConflict, Degraded, Progressing, Quorate, Ready, Stalled};
 use crds::predecessor::WhenRecreated;
 use operator::actions::{Action, BackupAction, MemberAction};
 use operator::world::VolumeState;
 use operator::world::standby::Blocker;
 
+use crate::health::says;
 use crate::standby::{assert_promoted, condition};
 use crate::world::World;
 
@@ -49,6 +50,27 @@ fn searches(world: &World) -> usize {
     let is_search =
         |action: &&Action| matches!(action, Action::Backup(BackupAction::FindPredecessors(_)));
     world.done.iter().filter(is_search).count()
+}
+
+#[test]
+fn a_recovery_says_what_it_waits_for_and_that_members_are_missing() {
+    let mut world = World::new();
+    world.create_recovering(&["lost"]);
+    world.edit(|cluster| cluster.spec.replicas = 3);
+    let mut messages = String::new();
+    for _ in 0..60 {
+        world.step();
+        for kind in [Ready, Progressing, Degraded] {
+            messages += &(says(&world, kind) + "\n");
+        }
+    }
+    for expected in [
+        "False NotInitialized: the store is recovering cluster lost from the bucket",
+        "which must write nothing for two minutes, until 2026-11-18T11:08:40Z at the earliest",
+        "True SingleReplica: only 1 of 3 members votes so far",
+    ] {
+        assert!(messages.contains(expected), "{expected}: {messages}");
+    }
 }
 
 #[test]

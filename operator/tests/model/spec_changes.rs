@@ -109,6 +109,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         old_nodes: _,
         has_zones: _,
         free_node: _,
+        free_zones: _,
         on_excluded_nodes,
         restore,
         in_place,
@@ -217,6 +218,8 @@ fn volume_line(volume: &Volume) -> String {
         state,
         is_kept,
         is_taken: _,
+        // Every new volume has it.
+        may_change_zone: _,
         from_spec,
         owner,
         lifecycle,

@@ -133,12 +133,12 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: Memb
         draft.act(PodAction::MarkVoter(pod.seen()));
     }
     match &pod.problem {
-        Some(PodProblem::Unschedulable(message)) => {
+        Some(problem @ PodProblem::Unschedulable(message)) => {
             draft.wait(Waiting::Unschedulable {
-                members: vec![member],
-                problem: format!("{message}{}", missing_volume(draft, volume, message)),
-                lacks_node: draft.cluster.spec.scheduling.spread == Spread::Required
-                    && message.contains("anti-affinity"),
+                member,
+                hint: missing_volume(draft, volume, message)
+                    .or_else(|| missing_node(draft, message)),
+                problem: problem.summary().to_owned(),
             });
         }
         Some(PodProblem::Container(message)) if is_image_unavailable(draft, pod, message) => {
@@ -186,11 +186,11 @@ fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
 }
 
 /// Returns a hint about `spec.storage` if the pod is unschedulable because of an unbound PVC.
-fn missing_volume(draft: &Draft<'_>, volume: &Volume, problem: &str) -> String {
+fn missing_volume(draft: &Draft<'_>, volume: &Volume, problem: &str) -> Option<String> {
     let mut of_volume = ["PersistentVolumeClaim", "storageclass"].into_iter();
     let is_volume_affinity = of_volume.any(|word| problem.contains(word));
     if !is_volume_affinity || volume.capacity_bytes.is_some() {
-        return String::new();
+        return None;
     }
     let storage = &draft.cluster.spec.storage;
     let class = match &storage.class_name {
@@ -198,7 +198,16 @@ fn missing_volume(draft: &Draft<'_>, volume: &Volume, problem: &str) -> String {
         None => "the default storage class".to_owned(),
     };
     let size = quantity::of_bytes(volume.requested_bytes).0;
-    format!("; its PVC is unbound: no {size} volume is available from {class} (spec.storage)")
+    Some(format!(
+        "its PVC is unbound: no {size} volume is available from {class} (spec.storage)"
+    ))
+}
+
+/// Returns a hint if the pod is unschedulable because of the required anti-affinity between members.
+fn missing_node(draft: &Draft<'_>, problem: &str) -> Option<String> {
+    let is_required = draft.cluster.spec.scheduling.spread == Spread::Required;
+    let hint = "spec.scheduling.spread is Required, so each member needs its own node: add a node";
+    (is_required && problem.contains("anti-affinity")).then(|| hint.to_owned())
 }
 
 /// Deletes a terminated pod, so that its name can be reused.

@@ -38,7 +38,7 @@ pub fn next(
     by.retain(|voter| {
         draft.cluster.spec.fenced.contains(voter)
             || (leader.is_alive(next) && !leader.is_alive(*voter))
-            || (*voter != next && draft.is_due_for_replacement(leader, *voter))
+            || (*voter != next && draft.is_due_for_replacement(*voter))
     });
     let free = by.is_empty().then_some(next);
     Some(free.ok_or(Waiting::MigrationBlocked { next, by }))

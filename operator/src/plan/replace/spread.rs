@@ -1,4 +1,4 @@
-//! Rebalances voters that share a node, so that one node failure cannot take down two of them.
+//! Rebalances voters that share a node, or hold a quorum in one zone, so that one failure cannot take the store down.
 //!
 //! When a free node is known, one of the voters is replaced as if it were lost, and the scheduler places the new
 //! member. A move has the lowest priority and starts only after all voters have been healthy for a while, so that a
@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use crds::{MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 
+use super::zones::{self, ZoneSkew};
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::outdated;
@@ -21,8 +22,8 @@ const COOLDOWN: SignedDuration = SignedDuration::from_hours(24);
 
 /// Returns the voter to move now.
 pub fn next(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
-    draft.observed.free_node.as_ref()?;
-    let victim = most_crowded(draft, leader).filter(|_| are_all_healthy(draft, leader));
+    let victim = most_crowded(draft, leader).or_else(|| in_skewed_zone(draft, leader))?;
+    let victim = are_all_healthy(draft, leader).then_some(victim);
     let not_before = spread_paused_until(&draft.plan.progress).max(stable_at(draft, leader));
     victim.filter(|_| not_before.is_none_or(|at| draft.is_due_at(at)))
 }
@@ -35,9 +36,8 @@ pub fn spread_paused_until(progress: &TaskStoreClusterStatus) -> Option<Timestam
 
 fn are_all_healthy(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
     let is_healthy = |voter: &MemberId| {
-        leader.is_caught_up(*voter)
-            && draft.loss(leader, *voter).is_none()
-            && draft.observed.is_ready(*voter)
+        let health = draft.plan.health.member(*voter);
+        health.is_healthy() && !health.is_lost() && draft.observed.is_ready(*voter)
     };
     !draft.is_changing()
         && leader.voters().len() == draft.replicas()
@@ -54,8 +54,9 @@ fn stable_at(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<Timestamp> {
 }
 
 /// Returns the youngest voter on the node that has the most voters, but never the leader. None if no voters
-/// share a node.
+/// share a node, or no other node is free.
 fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
+    draft.observed.free_node.as_ref()?;
     let mut by_node: BTreeMap<&String, Vec<MemberId>> = BTreeMap::new();
     for voter in leader.voters() {
         if let Some(node) = draft.observed.node_of(*voter) {
@@ -67,16 +68,26 @@ fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
     others.max().copied().filter(|_| crowd.len() > 1)
 }
 
-/// Whether the new member joins in time, and on a node without another voter.
-pub fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
+/// Returns the youngest voter that may leave a zone with a quorum, and the leader only if no other may.
+fn in_skewed_zone(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
+    let movable = ZoneSkew::of(draft.observed, &draft.plan.progress)?.movable(draft.observed);
+    movable.into_iter().max_by_key(|it| (*it != leader.id, *it))
+}
+
+/// Whether the new member joins in time, and on a node without another voter. If the old one has such a node too, the
+/// new one also needs a better zone.
+pub fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>, old: MemberId) -> bool {
     let (observed, membership) = (draft.observed, &change.leader.raft.membership);
+    let is_alone = |member| {
+        let mut others = membership.voters.iter().filter(|it| **it != old);
+        others.all(|other| observed.node_of(*other) != observed.node_of(member))
+    };
+    let needs_zone = observed.has_zones && is_alone(old);
     change.new.iter().all(|new| {
-        let node = observed.node_of(*new);
-        let mut others = membership
-            .voters
-            .iter()
-            .filter(|it| !change.old.contains(it));
-        let is_alone = others.all(|other| observed.node_of(*other) != node);
-        (node.is_none() || is_alone) && (membership.contains(*new) || !draft.is_overdue())
+        let is_better = is_alone(*new)
+            && (!needs_zone
+                || zones::is_better(observed, draft.recorded, &membership.voters, old, *new));
+        (observed.node_of(*new).is_none() || is_better)
+            && (membership.contains(*new) || !draft.is_overdue())
     })
 }

@@ -25,6 +25,7 @@ use jiff::SignedDuration;
 use self::first_member::record;
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
+use crate::plan::health::Disk;
 use crate::plan::maintenance::healing;
 use crate::plan::roster::MemberRole;
 use crate::plan::search;
@@ -178,7 +179,9 @@ fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
         }
     } else {
         // A download that stops ends with a timeout, and is then reported as failing.
-        if let Some(RestoreProgress::Reading { percent: 1.. }) = report.restore_progress {
+        if let Some(RestoreProgress::Reading { percent: 1.. }) = report.restore_progress
+            && draft.plan.health.member(first).disk != Disk::Hung
+        {
             draft.extend_deadline();
         }
         draft.wait(Waiting::Restore(first, report.restore_progress.clone()));

@@ -3,13 +3,14 @@
 use crds::predecessor::ChosenPredecessor;
 use crds::standby::{FollowSource, Promote, StandbyStatus};
 use crds::{BackupPolicy, MemberId, Reason};
+use jiff::SignedDuration;
 
 use super::{first_member, standby};
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
 use crate::plan::waiting::Waiting;
-use crate::world::StartMode;
 use crate::world::standby::{Blocker, StandbyReport};
+use crate::world::{StartMode, rfc3339};
 
 /// `first` has searched the bucket, and passes its volume on to the standby.
 pub fn begin(
@@ -110,10 +111,15 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
             format!("retrying to recover cluster {id}: {problem}"),
         ),
         _ if report.is_elected => (Reason::Restoring, format!("taking over from cluster {id}")),
-        _ => (
-            Reason::Restoring,
-            format!("loading cluster {id}, which must write nothing for two minutes"),
-        ),
+        _ => {
+            // The member counts from its first poll of the bucket, and does not report when that was.
+            let began = draft.operation().map_or(draft.now, |it| it.started_at.0);
+            let message = format!(
+                "loading cluster {id}, which must write nothing for two minutes, until {} at the earliest",
+                rfc3339(began + SignedDuration::from_mins(2))
+            );
+            (Reason::Restoring, message)
+        }
     };
     if report.requested < Promote::Failover {
         draft.act(MemberAction::Recover(member));

@@ -112,9 +112,8 @@ fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let may_run = pod.is_some_and(|pod| pod.runs() || pod.lifecycle == Lifecycle::Deleting);
     let problem = pod.and_then(|pod| pod.problem.as_ref());
     let is_pinned = problem.is_some_and(PodProblem::is_volume_affinity);
-    let leader = draft.leader.filter(|_| may_run || is_pinned);
     draft.remedies(member).needs_node
-        || leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
+        || (may_run || is_pinned) && draft.is_due_for_replacement(member)
 }
 
 /// Whether a rolling update is between two members.

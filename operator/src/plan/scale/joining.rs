@@ -106,7 +106,7 @@ impl<'a> Joining<'a> {
         }
         let mut is_lost = false;
         for new in new {
-            is_lost |= draft.is_due_for_replacement(&leader, *new)
+            is_lost |= draft.is_due_for_replacement(*new)
                 || is_outside(new) && (is_stuck(draft, *new) || awaits_old_volume(draft, *new));
         }
         is_lost

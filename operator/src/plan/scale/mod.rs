@@ -32,7 +32,7 @@ fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId
     while chosen.len() < count {
         let next = remaining.iter().copied().max_by_key(|member| {
             let is_down = !leader.is_alive(*member);
-            let is_lost = draft.loss(leader, *member).is_some();
+            let is_lost = draft.plan.health.member(*member).is_lost();
             let crowd = remaining.iter().filter(|one| zone(one) == zone(member));
             (is_down, is_lost, crowd.count(), *member)
         });

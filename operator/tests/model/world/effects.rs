@@ -661,7 +661,7 @@ impl World {
             placement: Placement::of(cluster, observed, member),
         };
         assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
-        let image = resources::pod::image(cluster, &observed.default_image);
+        let image = resources::pod::member_image(cluster, member, &observed.default_image);
         let cluster = &*sizes::for_member(cluster, member, observed.volume_of(member));
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);

@@ -172,7 +172,7 @@ impl World {
         self.is_open(node) && !self.full.iter().any(|known| known == node)
     }
 
-    fn is_open(&self, node: &str) -> bool {
+    pub(super) fn is_open(&self, node: &str) -> bool {
         let mut closed = self.cordoned.iter().chain(&self.dead);
         !closed.any(|known| known == node)
     }

@@ -3,6 +3,7 @@
 use operator::world::{Guard, VolumeState};
 use std::collections::BTreeSet;
 
+use crds::cluster::OnDrain;
 use crds::job::JoinStep;
 use crds::status::{Membership, OperationKind};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
@@ -73,18 +74,27 @@ impl World {
         let mut status = seen.status.clone().unwrap_or_default();
         let is_spread = is_spread(&status);
         let operation = status.operation.as_mut().ok_or(Rejected("no operation"))?;
-        if operation.job.kind() == OperationKind::Replace && !is_spread && !operation.is_migration {
-            let begun = operation.started_at.0;
-            self.replacements.insert(operation.id.clone(), begun);
+        let is_counted =
+            operation.job.kind() == OperationKind::Replace && !is_spread && !operation.is_migration;
+        let (id, begun) = (operation.id.clone(), operation.started_at.0);
+        let new = self.raft.reserve(&id, count);
+        *operation.job.joining().expect("it adds members") = JoinStep::CreateMembers(new);
+        self.recheck_cluster(seen)?;
+        if is_counted {
+            self.replacements.insert(id, begun);
             let is_near =
                 |at: &&Timestamp| at.duration_since(begun).abs() < SignedDuration::from_hours(1);
             let near = self.replacements.values().filter(is_near).count();
             let most = usize::try_from(seen.spec.replacement.max_per_hour).unwrap_or(0);
+            let is_drain =
+                seen.spec.replacement.on_drain == OnDrain::Replace && !self.cordoned.is_empty();
+            let most = if is_drain {
+                most.max(self.voters().len())
+            } else {
+                most
+            };
             assert!(near <= most, "{near} replacements begin within an hour");
         }
-        let new = self.raft.reserve(&operation.id, count);
-        *operation.job.joining().expect("it adds members") = JoinStep::CreateMembers(new);
-        self.recheck_cluster(seen)?;
         self.write_status(status);
         Ok(())
     }

@@ -105,6 +105,8 @@ pub struct World {
     node_selectors: BTreeMap<String, nodes::Labels>,
     /// Whether the operator sees the nodes' labels.
     pub may_watch_nodes: bool,
+    /// Whether those include their zones.
+    pub has_zone_labels: bool,
     services: services::Services,
     /// Founders that know the access rules with which their store begins.
     pub told_founders: BTreeSet<MemberId>,
@@ -167,6 +169,7 @@ impl World {
             has_affinity: false,
             node_selectors: BTreeMap::new(),
             may_watch_nodes: true,
+            has_zone_labels: false,
             services: services::Services::new(),
             told_founders: BTreeSet::new(),
             done: Vec::new(),
@@ -244,6 +247,7 @@ impl World {
         observed.draining_nodes = self.cordoned.iter().cloned().collect();
         self.compare_services(&mut observed);
         observed.free_node = self.free_node();
+        self.observe_zones(&mut observed);
         observed.on_excluded_nodes = self.on_excluded_nodes();
         observed.restore = self.restore_seen();
         observed.in_place = self.in_place_seen();

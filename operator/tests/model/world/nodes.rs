@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
+use crds::cluster::Spread;
 use crds::names::label;
 use k8s_openapi::api::core::v1 as core;
 use kube::runtime::watcher::Event;
 use operator::observe::Nodes;
-use operator::world::Pod;
+use operator::resources::placement::ZONE;
+use operator::world::{Observed, Pod};
 use serde_json::json;
 
 use super::{NODES, World};
@@ -60,6 +62,22 @@ impl World {
             (class.is_some() && volume.class != *class)
                 || node.iter().any(|node| !selects(selector, node))
         })
+    }
+
+    pub(super) fn observe_zones(&self, observed: &mut Observed) {
+        let Some(cluster) = self.cluster.as_ref().filter(|_| self.has_zone_labels) else {
+            return;
+        };
+        let nodes = Nodes::default();
+        for (name, zone) in NODES {
+            let node = json!({
+                "metadata": {"name": name, "labels": {ZONE: zone}},
+                "spec": {"unschedulable": !self.is_open(name)},
+            });
+            nodes.apply(Event::Apply(serde_json::from_value(node).expect("a node")));
+        }
+        observed.has_zones = cluster.spec.scheduling.spread == Spread::Required;
+        observed.free_zones = nodes.free_zones(&self.status().members, core::PodSpec::default);
     }
 
     /// Runs the operator's own node cache on the model's nodes and pods.

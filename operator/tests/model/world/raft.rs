@@ -60,6 +60,11 @@ pub struct Raft {
     pub slow: BTreeSet<MemberId>,
     pub is_lag_brief: bool,
     pub stalled: BTreeSet<MemberId>,
+    pub hung: BTreeSet<MemberId>,
+    pub is_commit_stalled: bool,
+    /// Members that the leader does not hear, although they respond to the operator.
+    pub unheard: BTreeSet<MemberId>,
+    pub advancing: Vec<MemberId>,
     pub catching_up: BTreeMap<MemberId, crds::catch_up::CatchUp>,
     /// The feature level of the store. 0 means that it was never raised, which equals 1.
     pub feature_level: u32,
@@ -425,7 +430,8 @@ impl Raft {
             others
                 .filter(|other| **other != pod.member)
                 .map(|other| {
-                    let health = if !serves(objects, disks, *other) {
+                    let health = if !serves(objects, disks, *other) || self.unheard.contains(other)
+                    {
                         Health::Unreachable
                     } else if self.slow.contains(other) {
                         Health::Lagging
@@ -436,6 +442,8 @@ impl Raft {
                 })
                 .collect()
         };
+        let mut catching_up = self.catching_up.clone();
+        catching_up.retain(|member, _| !self.unheard.contains(member));
         Report {
             phase,
             member: pod.member,
@@ -457,7 +465,8 @@ impl Raft {
                 .as_ref()
                 .filter(|_| !is_too_old)
                 .map(|known| RaftReport {
-                    catching_up: self.catching_up.clone(),
+                    catching_up,
+                    advancing: self.advancing.clone(),
                     briefly_lagging: Vec::from_iter(
                         self.slow
                             .iter()
@@ -507,6 +516,8 @@ impl Raft {
             capacity: None,
             is_disk_high_water: false,
             is_disk_stalled: self.stalled.contains(&pod.member),
+            is_sync_hung: self.hung.contains(&pod.member),
+            is_commit_stalled: leads && self.is_commit_stalled,
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),
             unknown_key: String::new(),

@@ -9,6 +9,7 @@ use crds::{MemberId, TaskStoreRestoreStatus, names};
 use super::progress::{current, report_waits, set_phase, set_status, source_error, staged_volume};
 use crate::actions::{BackupAction, DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
+use crate::plan::health::Disk;
 use crate::plan::maintenance::healing;
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
@@ -95,7 +96,9 @@ fn fill(
             report_waits(draft, restore, restore.status.phase);
         }
         (_, filled) => {
-            if let Some(RestoreProgress::Reading { percent: 1.. }) = filled {
+            if let Some(RestoreProgress::Reading { percent: 1.. }) = filled
+                && draft.plan.health.member(new).disk != Disk::Hung
+            {
                 draft.extend_deadline();
             }
             draft.wait(Waiting::Restore(new, filled));
