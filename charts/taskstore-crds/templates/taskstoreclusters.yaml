@@ -2640,7 +2640,9 @@ spec:
                         report this.
                       type: boolean
                     diskStalled:
-                      description: True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+                      description: |-
+                        True from when a call to the member's disk has taken 2 s, or a write of a snapshot or restore 10 s, until 30 s
+                        after it returns.
                       type: boolean
                     health:
                       description: Health of the member, as reported by itself or by the leader.
