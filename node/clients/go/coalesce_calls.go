@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	v1 "taskstore.dev/go/internal/v1"
@@ -26,8 +25,8 @@ type coalescers struct {
 	creates coalescer[string, v1.NewTask, v1.CreateResponse]
 	gets    coalescer[consistency, string, []v1.Record]
 	// The items are JSON.
-	writes            coalescer[struct{}, []byte, v1.WriteResponse]
-	writesPausedUntil atomic.Pointer[time.Time]
+	writes       coalescer[struct{}, []byte, v1.WriteResponse]
+	writesPaused period
 }
 
 func (s *Store) newCoalescers() *coalescers {
@@ -49,7 +48,8 @@ func finish[Response any](ctx context.Context, s *Store, r request, start time.T
 		return batched.result, nil
 	}
 	var response Response
-	return &response, s.transport.resume(ctx, r, &response, start, attempts{inDoubt: batched.inDoubt})
+	err := s.transport.resume(ctx, r, &response, start, batched.history())
+	return batched.withLateResult(ctx, start.Add(s.transport.timeout), &response, err)
 }
 
 func (s *Store) create(ctx context.Context, queue string, task *v1.NewTask) (Created, error) {
@@ -66,9 +66,9 @@ func (s *Store) create(ctx context.Context, queue string, task *v1.NewTask) (Cre
 	return readCreated(response), err
 }
 
-func (s *Store) sendCreates(queue string, tasks []v1.NewTask) ([]batchOutcome[v1.CreateResponse], *failure) {
+func (s *Store) sendCreates(queue string, tasks []v1.NewTask, onOverdue func()) ([]batchOutcome[v1.CreateResponse], *failure) {
 	var response v1.CreateBatchResponse
-	f := s.transport.sendOnce(createBatchRequest(queue, tasks), &response)
+	f := s.transport.sendOnce(createBatchRequest(queue, tasks), &response, onOverdue)
 	return readAll(response.Results, func(item *v1.CreateResult) batchOutcome[v1.CreateResponse] {
 		return batchOutcome[v1.CreateResponse]{result: item.Created}
 	}), f
@@ -76,16 +76,17 @@ func (s *Store) sendCreates(queue string, tasks []v1.NewTask) ([]batchOutcome[v1
 
 // getRecord returns one record or none.
 func (s *Store) getRecord(ctx context.Context, key string) ([]v1.Record, error) {
-	start := time.Now()
+	start, batched := time.Now(), batchOutcome[[]v1.Record]{}
 	defer s.gets.leave()
 	if s.gets.enter() && s.recorder == nil && checkUTF8(key) == nil {
-		if found := s.gets.join(ctx, s.reads, key).result; found != nil {
-			return *found, nil
+		if batched = s.gets.join(ctx, s.reads, key); batched.result != nil {
+			return *batched.result, nil
 		}
 	}
 	var response v1.GetRecordsResponse
 	err := s.transport.resume(ctx, s.getRecordsRequest(s.reads, []string{key}), &response, start, attempts{})
-	return response.Records, err
+	found, err := batched.withLateResult(ctx, start.Add(s.transport.timeout), &response.Records, err)
+	return *found, err
 }
 
 func (s *Store) getRecordsRequest(reads consistency, keys []string) request {
@@ -94,9 +95,9 @@ func (s *Store) getRecordsRequest(reads consistency, keys []string) request {
 	return r
 }
 
-func (s *Store) sendGets(reads consistency, keys []string) ([]batchOutcome[[]v1.Record], *failure) {
+func (s *Store) sendGets(reads consistency, keys []string, onOverdue func()) ([]batchOutcome[[]v1.Record], *failure) {
 	response := v1.GetRecordsResponse{Records: make([]v1.Record, 0, len(keys))}
-	f := s.transport.sendOnce(s.getRecordsRequest(reads, keys), &response)
+	f := s.transport.sendOnce(s.getRecordsRequest(reads, keys), &response, onOverdue)
 	// The records are in the order of the keys, without the missing ones.
 	rest := response.Records
 	return readAll(keys, func(key *string) batchOutcome[[]v1.Record] {
@@ -109,9 +110,8 @@ func (s *Store) sendGets(reads consistency, keys []string) ([]batchOutcome[[]v1.
 }
 
 func (s *Store) write(ctx context.Context, r request) (*v1.WriteResponse, error) {
-	pausedUntil := s.writesPausedUntil.Load()
 	start, batched := time.Now(), batchOutcome[v1.WriteResponse]{}
-	if r.wait != 0 || s.recorder != nil || pausedUntil != nil && start.Before(*pausedUntil) {
+	if r.wait != 0 || s.recorder != nil || s.writesPaused.isActive() {
 		return call[v1.WriteResponse](ctx, s, r)
 	}
 	defer s.writes.leave()
@@ -127,15 +127,15 @@ func (s *Store) write(ctx context.Context, r request) (*v1.WriteResponse, error)
 	return finish(ctx, s, r, start, batched)
 }
 
-func (s *Store) sendWrites(_ struct{}, writes [][]byte) ([]batchOutcome[v1.WriteResponse], *failure) {
+func (s *Store) sendWrites(_ struct{}, writes [][]byte, onOverdue func()) ([]batchOutcome[v1.WriteResponse], *failure) {
 	body := slices.Concat([]byte(`{"writes":[`), bytes.Join(writes, []byte(",")), []byte("]}"))
 	var response v1.WriteBatchResponse
-	f := s.transport.sendOnce(post("/records:batch", json.RawMessage(body)), &response)
+	f := s.transport.sendOnce(post("/records:batch", json.RawMessage(body)), &response, onOverdue)
 	if f != nil && f.err != nil && f.err.Reason == "PATH_NOT_FOUND" {
-		until := time.Now().Add(writeBatchPause)
-		s.writesPausedUntil.Store(&until)
+		s.writesPaused.start(writeBatchPause)
 	}
 	return readAll(response.Results, func(item *v1.WriteResult) batchOutcome[v1.WriteResponse] {
-		return batchOutcome[v1.WriteResponse]{item.Written, item.Error != nil && item.Error.Reason == "OUTCOME_UNKNOWN"}
+		inDoubt := item.Error != nil && item.Error.Reason == "OUTCOME_UNKNOWN"
+		return batchOutcome[v1.WriteResponse]{result: item.Written, inDoubt: inDoubt}
 	}), f
 }

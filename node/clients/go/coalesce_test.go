@@ -19,7 +19,7 @@ func TestBatchedGetsMatchRepeatedAndMissingKeys(t *testing.T) {
 	ctx, s := setUp(t, Config{})
 	try(s.Put(ctx, "a", 1)).or(t)
 	try(s.Put(ctx, "b", 2)).or(t)
-	outcomes, f := s.sendGets(linearizable, []string{"none", "b", "b", "none", "a", "b", "none"})
+	outcomes, f := s.sendGets(linearizable, []string{"none", "b", "b", "none", "a", "b", "none"}, func() {})
 	equal(t, f, nil)
 	values := ""
 	for _, outcome := range outcomes {
@@ -65,7 +65,7 @@ func TestCancelledCallLeavesOnlyAnUnsentBatch(t *testing.T) {
 	sent, respond := make(chan []int), make(chan struct{})
 	c := &coalescer[string, int, int]{
 		batchLen: func(items []int) int { return len(items) },
-		send: func(_ string, items []int) ([]batchOutcome[int], *failure) {
+		send: func(_ string, items []int, _ func()) ([]batchOutcome[int], *failure) {
 			sent <- items
 			<-respond
 			return readAll(items, func(item *int) batchOutcome[int] { return batchOutcome[int]{result: item} }), nil

@@ -67,7 +67,7 @@ func (t *transport) checkLeases(ctx context.Context, leases []v1.CheckedLease) [
 	r := post("/tasks:check", &v1.CheckLeasesRequest{Leases: leases})
 	path, body, err := r.encode(0, false)
 	var response v1.CheckLeasesResponse
-	if err != nil || t.exchange(ctx, int(t.current.Load()), r.method, path, body, &response) != nil {
+	if err != nil || t.exchange(ctx, &flight{}, int(t.current.Load()), r.method, path, body, &response) != nil {
 		return nil
 	}
 	return response.Ended

@@ -1,6 +1,13 @@
 package taskstore
 
-import v1 "taskstore.dev/go/internal/v1"
+import (
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// The minimum interval between moves away from an unhealthy member, since all may be unhealthy.
+const moveInterval = 5 * time.Second
 
 // consistency is what a read of records guarantees.
 type consistency int
@@ -52,4 +59,22 @@ func recordRevision(response any) (revision uint64) {
 		}
 	}
 	return revision
+}
+
+func isFromUnhealthyMember(response any) bool {
+	switch response := response.(type) {
+	case *v1.GetRecordsResponse:
+		return response.MemberUnhealthy
+	case *v1.ListRecordsResponse:
+		return response.MemberUnhealthy
+	}
+	return false
+}
+
+// leave moves away from a member that a follower read has found unhealthy.
+func (t *transport) leave(member int64) {
+	if !t.moved.isActive() {
+		t.moved.start(moveInterval)
+		t.failOver(member)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -96,7 +97,10 @@ func rejection(url string, status int, header http.Header, body []byte) *failure
 type attempts struct {
 	last    *failure
 	inDoubt bool
+	count   int
+	overdue []*flight
 
+	warned        bool
 	immediate     int
 	backoffs      int
 	refused       map[int]bool
@@ -105,7 +109,7 @@ type attempts struct {
 
 // next records a failure, and returns the pause before the next attempt if there should be one. The jitter is in [0, 1).
 func (a *attempts) next(f *failure, members int, jitter float64) (pause time.Duration, again bool) {
-	a.last, a.inDoubt = f, a.inDoubt || f.inDoubt
+	a.last, a.inDoubt, a.count = f, a.inDoubt || f.inDoubt, a.count+1
 	switch f.remedy {
 	case giveUp:
 		return 0, false
@@ -132,6 +136,10 @@ func (a *attempts) next(f *failure, members int, jitter float64) (pause time.Dur
 	}
 	a.immediate, a.backoffs = 0, a.backoffs+1
 	return max(min(f.retryAfter, maxBackoff), time.Duration(float64(backoff)*(0.5+jitter))), true
+}
+
+func (a *attempts) hasLateResponse() bool {
+	return slices.ContainsFunc(a.overdue, func(overdue *flight) bool { return overdue.responded.Load() })
 }
 
 // err returns the error of a call that has ended. The cause is its context's error, if any.

@@ -14,7 +14,6 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -27,11 +26,6 @@ const (
 	// The cluster's epoch. A member from an earlier one rejects the request instead of serving stale data.
 	incarnationHeader = "Taskstore-Incarnation"
 	namespacesPath    = "/v1/namespaces"
-	// How long one attempt may take before failing over, in addition to its long-poll time.
-	attemptTimeout = 5 * time.Second
-	// The same for the first attempt at a small write. By then a frozen leader has a successor.
-	firstAttemptTimeout = 2 * time.Second
-	smallRequestBytes   = 64 << 10
 	// A call that is still failing after this long logs one warning.
 	warnAfter = time.Second
 	// The longest long poll. A longer wait takes several requests.
@@ -42,9 +36,6 @@ const (
 )
 
 var dialer = &net.Dialer{Timeout: attemptTimeout}
-
-// The calls that need only one commit. Bulk actions and searches can take seconds.
-var singleWrites = []string{"/tasks", ":batch", ":claim", ":extend", ":complete", ":fail", ":release", ":settle", ":write"}
 
 // A request is one call, to any member.
 type request struct {
@@ -105,6 +96,10 @@ type cluster struct {
 	incarnation atomic.Uint64
 	// The highest revision of records that was written or read.
 	revision atomic.Uint64
+	// Active after a late response.
+	slow period
+	// Active after a move away from an unhealthy member.
+	moved period
 }
 
 func (c *cluster) observe(header http.Header, response any) {
@@ -159,15 +154,20 @@ func (t *transport) send(ctx context.Context, r request, out any) error {
 	return t.resume(ctx, r, out, time.Now(), attempts{})
 }
 
-// sendOnce makes one attempt for several callers, and leaves them most of their timeout.
-func (t *transport) sendOnce(r request, out any) *failure {
+// sendOnce makes one attempt for several callers. It calls onOverdue while they have most of their timeout left, and
+// then keeps waiting for a late response.
+func (t *transport) sendOnce(r request, out any, onOverdue func()) *failure {
 	body, err := r.marshal()
-	ctx, limit := context.Background(), min(r.attemptTimeout(body, attempts{}), t.timeout/4)
-	if err != nil || len(body) > maxRequestBytes || !t.lanes.calls.acquire(ctx, time.Now().Add(limit)) {
+	ctx, limits := context.Background(), t.timeouts(r.isSmall(body), attempts{}, 0, t.timeout/4, t.timeout)
+	if err != nil || len(body) > maxRequestBytes || !t.lanes.calls.acquire(ctx, time.Now().Add(limits.failOver)) {
 		return &failure{}
 	}
 	defer t.lanes.calls.release()
-	return t.attempt(ctx, limit, r.method, r.path, body, out)
+	_, f := t.attempt(ctx, limits, r.method, r.path, body, out, func(_ *flight, f *failure) (any, error) {
+		onOverdue()
+		return nil, f.err
+	})
+	return f
 }
 
 // resume is send for a call that has a history.
@@ -184,7 +184,7 @@ func (t *transport) resume(ctx context.Context, r request, out any, start time.T
 	// The first poll does not queue, so that a wait for something that is ready returns at once.
 	waitEnd, queueEnd := start.Add(r.wait), time.Time{}
 	for {
-		cutShort, err := t.retry(ctx, &r, out, waitEnd, queueEnd, history)
+		cutShort, err := t.retry(ctx, r, out, waitEnd, queueEnd, history)
 		if err != nil || !cutShort {
 			return err
 		}
@@ -206,15 +206,12 @@ func (t *transport) resume(ctx context.Context, r request, out any, start time.T
 
 // retry repeats a request until it succeeds, and reports whether its long poll was cut short.
 func (t *transport) retry(
-	ctx context.Context, r *request, out any, waitEnd, queueEnd time.Time, history attempts,
+	ctx context.Context, r request, out any, waitEnd, queueEnd time.Time, history attempts,
 ) (cutShort bool, err error) {
-	timeout := t.timeout
-	if r.timeout > 0 {
-		timeout = r.timeout
-	}
-	start, deadline, warned := time.Now(), waitEnd.Add(timeout), false
-	for ctx.Err() == nil {
-		lane, maxPoll := t.lanes.acquire(ctx, r, waitEnd, queueEnd, deadline)
+	timeout := t.timeoutOf(r)
+	start, deadline := time.Now(), waitEnd.Add(timeout)
+	for ctx.Err() == nil && !history.hasLateResponse() {
+		lane, maxPoll := t.lanes.acquire(ctx, &r, waitEnd, queueEnd, deadline)
 		if lane == nil {
 			if history.last == nil && ctx.Err() == nil {
 				history.last = &failure{err: errorf("QUOTA", "timed out waiting for a free connection")}
@@ -229,8 +226,11 @@ func (t *transport) retry(
 			lane.release()
 			return false, err
 		}
-		limit := min(min(r.attemptTimeout(body, history), timeout/2)+wait, time.Until(deadline))
-		f := t.attempt(ctx, limit, r.method, path, body, out)
+		limits := t.timeouts(r.isSmall(body), history, wait, timeout/2, deadline.Sub(sent))
+		a, f := t.attempt(ctx, limits, r.method, path, body, out, t.resender(ctx, r, out, lane, start, waitEnd, history))
+		if a.wasOverdue {
+			return false, a.outcome(&r, out, f)
+		}
 		lane.release()
 		if f == nil {
 			if batch, ok := out.(*v1.CreateBatchResponse); ok && history.inDoubt {
@@ -240,53 +240,64 @@ func (t *transport) retry(
 			early := lane == t.lanes.transactions && time.Since(sent) < wait/2
 			return wait < left && !early, nil
 		}
-		f.inDoubt = f.inDoubt && !r.readOnly
-		pause, again := history.next(f, len(t.members), rand.Float64())
-		if !again || ctx.Err() != nil || time.Until(deadline) <= pause {
+		if !t.backOff(ctx, &r, &history, f, start, deadline) {
 			break
 		}
-		if !warned && time.Since(start) > warnAfter {
-			warned = true
-			t.log.Warn("taskstore: retrying a request", "error", f.err, "for", time.Until(deadline).Round(time.Second))
-		}
-		sleep(ctx, pause)
 	}
 	return false, history.err(ctx.Err())
 }
 
-func (r *request) attemptTimeout(body []byte, history attempts) time.Duration {
-	matches := func(suffix string) bool { return strings.HasSuffix(r.path, suffix) }
-	first := history.last == nil && !history.inDoubt
-	if first && r.method == http.MethodPost && r.wait == 0 && len(body) < smallRequestBytes && slices.ContainsFunc(singleWrites, matches) {
-		return firstAttemptTimeout
+// resender returns the function that continues retry after an overdue attempt, which holds a slot in the lane.
+func (t *transport) resender(
+	ctx context.Context, r request, out any, lane *lane, start, waitEnd time.Time, history attempts,
+) resender {
+	return func(overdue *flight, f *failure) (any, error) {
+		lane.release()
+		// The copies keep the originals off the heap.
+		r, history := r, history
+		history.overdue = append(history.overdue, overdue)
+		if !t.backOff(ctx, &r, &history, f, start, waitEnd.Add(t.timeoutOf(r))) {
+			return nil, history.err(ctx.Err())
+		}
+		response := reflect.New(reflect.TypeOf(out).Elem()).Interface()
+		_, err := t.retry(ctx, r, response, waitEnd, time.Time{}, history)
+		return response, err
 	}
-	return attemptTimeout
 }
 
-// attempt sends a request once. It returns nil on success.
-func (t *transport) attempt(ctx context.Context, limit time.Duration, method, path string, body []byte, out any) *failure {
-	current := t.current.Load()
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	f := t.exchange(limited, int(current), method, path, body, out)
-	if f == nil {
-		return nil
+func (t *transport) timeoutOf(r request) time.Duration {
+	if r.timeout > 0 {
+		return r.timeout
 	}
-	f.member, f.requestBytes = int(current), len(body)
-	if (f.remedy == failOver || f.remedy == failOverOnce) && ctx.Err() == nil {
-		// A concurrent call may have failed over already.
-		t.current.CompareAndSwap(current, (current+1)%int64(len(t.members)))
-		// A Service may route a new connection to another member.
-		t.pools[current].CloseIdleConnections()
-	}
-	return f
+	return t.timeout
 }
 
-func (t *transport) exchange(ctx context.Context, index int, method, path string, body []byte, out any) *failure {
+// backOff records a failure and pauses, unless there should be no further attempt.
+func (t *transport) backOff(ctx context.Context, r *request, history *attempts, f *failure, start, deadline time.Time) bool {
+	f.inDoubt = f.inDoubt && !r.readOnly
+	pause, again := history.next(f, len(t.members), rand.Float64())
+	if !again || ctx.Err() != nil || time.Until(deadline) <= pause {
+		return false
+	}
+	if !history.warned && time.Since(start) > warnAfter {
+		history.warned = true
+		t.log.Warn("taskstore: retrying a request", "error", f.err, "for", time.Until(deadline).Round(time.Second))
+	}
+	sleep(ctx, pause)
+	return true
+}
+
+func (t *transport) failOver(from int64) {
+	// A concurrent call may have failed over already.
+	t.current.CompareAndSwap(from, (from+1)%int64(len(t.members)))
+	// A Service may route a new connection to another member.
+	t.pools[from].CloseIdleConnections()
+}
+
+func (t *transport) exchange(ctx context.Context, a *flight, index int, method, path string, body []byte, out any) *failure {
 	member := t.members[index]
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	ctx = httptrace.WithClientTrace(ctx, trace)
+	a.trace.GotConn = func(httptrace.GotConnInfo) { a.connected.Store(true) }
+	ctx = httptrace.WithClientTrace(ctx, &a.trace)
 	if !strings.HasPrefix(path, namespacesPath) {
 		path = t.base + path
 	}
@@ -316,7 +327,7 @@ func (t *transport) exchange(ctx context.Context, index int, method, path string
 	}
 	response, err := t.pools[index].RoundTrip(req)
 	if err != nil {
-		return noResponse(member.url, err, connected.Load())
+		return noResponse(member.url, err, a.connected.Load())
 	}
 	content, err := readBody(response)
 	if err != nil {

@@ -20,8 +20,8 @@ const (
 	defaultGrace       = 25 * time.Second
 	// Claims and renewals have a short timeout, and the worker repeats them itself.
 	workerTimeout = 5 * time.Second
-	// One each for claims, renewals, lease checks and settles.
-	workerConnections = 4
+	// One each for claims, renewals, lease checks and settles. All but the checks can have two overdue attempts.
+	workerConnections = 4 + 3*2
 )
 
 // ErrShutdown is the [context.Cause] of a handler that is still running when the grace period is over.

@@ -129,7 +129,7 @@ def test_deadline_after_an_attempt_in_doubt_is_outcome_unknown(
 
 def test_abort_ends_the_retries_and_leaves_the_outcome_unknown(driver: Driver, proxy: Proxy) -> None:
     proxy.inject("create", drop, ALWAYS)
-    create = driver.send("create", payload=ONE)
+    create = driver.send("create", payload=ONE, abortable=True)
     proxy.until_seen("create")
     driver.call("abort", target=create)
     expected = "ABORTED" if driver.client in {"python", "rust"} else "OUTCOME_UNKNOWN"

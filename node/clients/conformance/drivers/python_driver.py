@@ -135,7 +135,9 @@ class Driver:
                 except BatchError as error:
                     results = list(error.results)
                 return [
-                    {"error": one.reason} if isinstance(one, StoreError) else {"id": one.id}
+                    {"error": one.reason}
+                    if isinstance(one, StoreError)
+                    else {"id": one.id, "existed": one.existed}
                     for one in results
                 ]
             case "claim":

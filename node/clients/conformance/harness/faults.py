@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -26,6 +27,7 @@ class Request:
     wait_ms: int
     state: str = "pending"
     """Then `served`, the reason of an injected rejection, or `abandoned` if the client got no response."""
+    arrived: float = field(default_factory=time.monotonic)
 
     @property
     def is_json(self) -> bool:
@@ -116,6 +118,16 @@ async def drop(_: Forward) -> Response:
 async def too_large(_: Forward) -> Response:
     """Respond as a reverse proxy does to a body over its limit."""
     return Rejected("TOO_LARGE", is_html=True)
+
+
+def delay(seconds: float) -> Fault:
+    """Respond late, as a slow store does."""
+
+    async def fault(forward: Forward) -> Response:
+        response, _ = await asyncio.gather(forward(), asyncio.sleep(seconds))
+        return response
+
+    return fault
 
 
 def reject(reason: str, *, closes: bool = False, is_per_item: bool = False) -> Fault:

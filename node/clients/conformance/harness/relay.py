@@ -80,7 +80,8 @@ class HttpRelay(Relay):
     async def _forward(self, head: bytes, body: bytes) -> Served:
         self.to_member.write(_message(head, body))
         self._response_head = await self.from_member.readuntil(b"\r\n\r\n")
-        return Served(await _read_body(self.from_member, self._response_head), is_json=True)
+        is_json = _header(self._response_head, "content-type") != "application/protobuf"
+        return Served(await _read_body(self.from_member, self._response_head), is_json)
 
     def _parse(self, head: bytes, body: bytes) -> Request:
         method, target, _ = head.decode().split(" ", 2)

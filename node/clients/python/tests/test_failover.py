@@ -69,6 +69,30 @@ def _copy(source: socket.socket, target: socket.socket) -> None:
         pass  # The other side has closed the connection.
 
 
+class ResponseHolder(ResponseDropper):
+    """A proxy that forwards one request, and holds its response until a resend or a release."""
+
+    def __init__(self, member: Member) -> None:
+        self.clients: list[socket.socket] = []
+        self.is_released = threading.Event()
+        super().__init__(member, lost=0)
+
+    def _pass_on(self, client: socket.socket) -> None:
+        self.clients.append(client)
+        if len(self.clients) > 1:
+            self.is_released.set()
+            return
+        with socket.create_connection(("127.0.0.1", self._member.port)) as member:
+            threading.Thread(target=_copy, args=(client, member), daemon=True).start()
+            self.is_released.wait(TIMEOUT)
+            _copy(member, client)
+
+    def close(self) -> None:
+        super().close()
+        for client in self.clients:
+            client.close()
+
+
 @pytest.fixture
 def lossy(member: Member) -> Iterator[ResponseDropper]:
     lossy = ResponseDropper(member, lost=1)
@@ -94,6 +118,26 @@ def test_retry_after_a_lost_response_is_idempotent(
         [task] = store.claim("mail")
         assert store.stats("mail")["running"] == 1
         store.complete(task)
+
+
+@pytest.mark.parametrize("is_resend_served", [False, True])
+def test_blocking_client_reads_a_late_response(
+    member: Member, namespace: str, *, is_resend_served: bool
+) -> None:
+    """The conformance suite covers `AsyncStore`."""
+    slow = ResponseHolder(member)
+
+    class Releasing(Store):
+        def _send(self, attempt: retry.Attempt) -> Any:
+            received = super()._send(attempt)
+            if isinstance(received, retry.Response):
+                slow.is_released.set()
+            return received
+
+    endpoints = [slow.endpoint, member.endpoint] if is_resend_served else slow.endpoint
+    with Releasing(endpoints, namespace=namespace, deadline=LEASE) as store:
+        assert not store.create("mail").existed
+    slow.close()
 
 
 @pytest.mark.parametrize("lost", [0, 1_000])

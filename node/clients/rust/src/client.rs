@@ -6,8 +6,9 @@
 
 use std::any::Any;
 use std::path::PathBuf;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -21,6 +22,8 @@ use crate::tls::ConnectError;
 use crate::transport::cluster_view::ClusterView;
 use crate::transport::connection::{Connection, connections};
 use crate::transport::leader::LeaderConnection;
+use crate::transport::overdue::{CallOutcome, combine, is_small, needs_late_response};
+use crate::transport::period::Period;
 use crate::transport::slots::{Lanes, Slot, is_pending};
 use crate::transport::token::TokenFile;
 use crate::v1;
@@ -36,9 +39,12 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 const WRITE_DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// Timeout of one attempt, after which the client fails over to another member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout of the first attempt at a small write. By then a frozen leader has a successor.
-const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-const SMALL_REQUEST_BYTES: usize = 64 << 10;
+/// When a small request is resent. By then a frozen leader has a successor.
+const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long there are no short attempts after a late response.
+const SLOW_STORE_PERIOD: Duration = Duration::from_secs(60);
+/// Minimum interval between moves away from an unhealthy member, since all may be unhealthy.
+const MOVE_INTERVAL: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// An overloaded member still receives the requests that it rejects, so their backoff grows with their size.
@@ -57,6 +63,12 @@ pub struct TaskStoreClient {
 struct Members {
     connections: Vec<Connection>,
     current: AtomicUsize,
+    /// How many attempts of a small request are short.
+    short_attempts: usize,
+    /// Active after a late response.
+    slow: Period,
+    /// Active after a move away from an unhealthy member.
+    moved: Period,
     leader: LeaderConnection,
     view: ClusterView,
     lanes: Lanes,
@@ -74,20 +86,45 @@ struct Wait {
     may_queue: bool,
 }
 
+/// The attempts of a call so far.
+struct History {
+    backoff: Backoff,
+    short_attempts_left: usize,
+    last_error: Option<String>,
+    is_outcome_unknown: bool,
+    is_token_reloaded: bool,
+    protocol_errors: usize,
+    /// Shared with the overdue attempts, if there are any.
+    has_late_response: Option<Arc<AtomicBool>>,
+}
+
 impl TaskStoreClient {
     /// Creates a client that connects lazily. Fails only if the settings are invalid.
     pub fn connect(endpoints: &Endpoints) -> Result<TaskStoreClient, ConnectError> {
-        Ok(TaskStoreClient::new(connections(endpoints)?, None))
+        let addresses = endpoints.addresses.len();
+        Ok(TaskStoreClient::new(
+            connections(endpoints)?,
+            addresses,
+            None,
+        ))
     }
 
     pub(crate) fn recorder(&self) -> Option<&Recorder> {
         self.members.recorder.as_ref()
     }
 
-    pub(crate) fn new(connections: Vec<Connection>, recorder: Option<Recorder>) -> TaskStoreClient {
+    pub(crate) fn new(
+        connections: Vec<Connection>,
+        addresses: usize,
+        recorder: Option<Recorder>,
+    ) -> TaskStoreClient {
         let members = Members {
             connections,
             current: AtomicUsize::new(0),
+            // Behind one address, the second attempt can reach the same member.
+            short_attempts: if addresses == 1 { 2 } else { 1 },
+            slow: Period::default(),
+            moved: Period::default(),
             leader: LeaderConnection::default(),
             view: ClusterView::default(),
             lanes: Lanes::new(),
@@ -242,7 +279,9 @@ impl TaskStoreClient {
             may_queue: !may_split,
         };
         loop {
-            let (response, is_cut_short) = self.retry(&mut request, &wait).await?;
+            let is_small = !wait.is_long_poll && is_small(&request);
+            let history = self.members.new_history(is_small);
+            let (response, is_cut_short) = self.retry(&mut request, &wait, history).await?;
             if !is_cut_short {
                 warn_if_workflow_continues(&request, &response);
                 check_status_filter(&request, &response)?;
@@ -289,19 +328,19 @@ impl TaskStoreClient {
         &self,
         request: &mut Q,
         wait: &Wait,
+        mut history: History,
     ) -> Result<(Q::Answer, bool), CallError> {
         let deadline = wait.end + self.deadline;
-        let mut backoff = Backoff::new(self.members.connections.len());
-        let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
-        let mut protocol_errors = 0;
-        let mut first_timeout =
-            (!wait.is_long_poll && is_small_write(request)).then_some(FIRST_ATTEMPT_TIMEOUT);
         loop {
+            let has_late_response = history.has_late_response.as_ref();
+            if has_late_response.is_some_and(|it| it.load(Ordering::Relaxed)) {
+                return Err(CallError::timed_out(None));
+            }
             let (slot, poll_max) = match wait.is_long_poll {
                 false => (None, Duration::ZERO),
                 true => match self.slot::<Q>(wait, deadline).await {
                     Some((slot, poll_max)) => (Some(slot), poll_max),
-                    None if is_outcome_unknown => {
+                    None if history.is_outcome_unknown => {
                         return Err(CallError::no_slot().into_outcome_unknown());
                     }
                     None => return Err(CallError::no_slot()),
@@ -321,14 +360,41 @@ impl TaskStoreClient {
             let is_shortened = poll < wait_left;
             let shortened = is_shortened.then(|| Box::new(with_basic_view(request)));
             let remaining = deadline.saturating_duration_since(now);
-            let timeout = remaining.min(first_timeout.take().unwrap_or(ATTEMPT_TIMEOUT) + poll);
+            let timeout = remaining.min(ATTEMPT_TIMEOUT + poll);
+            let is_short = history.short_attempts_left > 0
+                && timeout > SHORT_ATTEMPT_TIMEOUT
+                && !members.slow.is_active();
+            // After the leader, the current endpoint may lead to the same member.
+            if leader.is_none() {
+                history.short_attempts_left = history.short_attempts_left.saturating_sub(1);
+            }
+            let fail_over = |error: &CallError| match &leader {
+                Some(leader) => members.leader.discard(leader),
+                None => members.fail_over(member, error),
+            };
             let sent = shortened.as_deref().unwrap_or(request);
-            let response = connection.call(sent, timeout, self.token.read(), &members.view);
-            let response = tokio::time::timeout(timeout, response).await;
+            let response = {
+                let mut attempt =
+                    pin!(connection.call(sent, timeout, self.token.read(), &members.view));
+                let limit = if is_short {
+                    SHORT_ATTEMPT_TIMEOUT
+                } else {
+                    timeout
+                };
+                let response = tokio::time::timeout(limit, attempt.as_mut()).await;
+                if is_short && response.is_err() {
+                    fail_over(&CallError::timed_out(None));
+                    let overdue = tokio::time::timeout_at(now + timeout, attempt);
+                    let overdue = async { overdue.await.ok() };
+                    let resend = self.resend(sent.clone(), wait, history, overdue);
+                    return Ok((resend.await?, false));
+                }
+                response
+            };
             drop(slot);
             let error = match response {
                 Ok(Ok(mut response)) => {
-                    if is_outcome_unknown
+                    if history.is_outcome_unknown
                         && let Some(batch) = (&mut response as &mut dyn Any).downcast_mut()
                     {
                         mark_outcomes_unknown(batch);
@@ -336,45 +402,86 @@ impl TaskStoreClient {
                     if let Some(host) = members.view.take_leader_hint() {
                         members.leader.dial(host, connection, &members.view);
                     }
+                    if is_from_unhealthy_member(&response) {
+                        members.leave(member);
+                    }
                     // The store rejects a transaction early if waiting cannot help.
                     let is_early = Q::PATH == v1::WriteRequest::PATH && now.elapsed() < poll / 2;
                     return Ok((response, is_shortened && !is_early));
                 }
                 Ok(Err(error)) => {
-                    last_error = Some(error.message.clone());
+                    history.last_error = Some(error.message.clone());
                     error
                 }
-                Err(_) => CallError::timed_out(last_error.as_deref()),
+                Err(_) => CallError::timed_out(history.last_error.as_deref()),
             };
-            if error.reason() == "TOKEN_EXPIRED" && !is_token_reloaded {
+            if error.reason() == "TOKEN_EXPIRED" && !history.is_token_reloaded {
                 self.token.invalidate();
-                is_token_reloaded = true;
+                history.is_token_reloaded = true;
                 continue;
             }
-            is_outcome_unknown |= Q::CHANGES && error.may_have_applied();
+            history.is_outcome_unknown |= Q::CHANGES && error.may_have_applied();
             if error.retry_action() == RetryAction::FailOver {
-                match &leader {
-                    Some(leader) => members.leader.discard(leader),
-                    None => members.fail_over(member, &error),
-                }
+                fail_over(&error);
             }
-            let delay = backoff.after(&error, request.encoded_len());
+            let delay = history.backoff.after(&error, request.encoded_len());
             // One such error may be a truncated response or one bad endpoint. An unbroken series is a misconfiguration.
-            protocol_errors = if error.reason() == HTTP2_REQUIRED {
-                protocol_errors + 1
+            history.protocol_errors = if error.reason() == HTTP2_REQUIRED {
+                history.protocol_errors + 1
             } else {
                 0
             };
             let is_final = error.retry_action() == RetryAction::Stop
-                || protocol_errors > members.connections.len();
+                || history.protocol_errors > members.connections.len();
             if is_final || Instant::now() + delay >= deadline {
-                return Err(match is_outcome_unknown {
+                return Err(match history.is_outcome_unknown {
                     true => error.into_outcome_unknown(),
                     false => error,
                 });
             }
             tokio::time::sleep(delay).await;
         }
+    }
+
+    /// Continues the retries while an overdue attempt stays open, which yields `None` if it times out. It is boxed,
+    /// because it is recursive.
+    fn resend<'a, Q: Method>(
+        &'a self,
+        mut request: Q,
+        wait: &'a Wait,
+        mut history: History,
+        overdue: impl Future<Output = Option<CallOutcome<Q>>> + Send + 'a,
+    ) -> Pin<Box<dyn Future<Output = CallOutcome<Q>> + Send + 'a>> {
+        history.is_outcome_unknown |= Q::CHANGES;
+        let has_late_response = history.has_late_response.get_or_insert_default().clone();
+        Box::pin(async move {
+            let mut late = pin!(async {
+                let late = overdue.await?;
+                if late
+                    .as_ref()
+                    .is_err_and(|error| error.retry_action() != RetryAction::Stop)
+                {
+                    return None;
+                }
+                has_late_response.store(true, Ordering::Relaxed);
+                self.members.slow.start(SLOW_STORE_PERIOD);
+                Some(late)
+            });
+            let mut resend = pin!(async { Ok(self.retry(&mut request, wait, history).await?.0) });
+            let (resent, late) = tokio::select! {
+                biased;
+                // A resend that is still in flight could overtake the next call.
+                late = &mut late => (resend.await, late),
+                mut resent = &mut resend => match needs_late_response::<Q>(&mut resent) {
+                    true => (resent, late.await),
+                    false => (resent, None),
+                },
+            };
+            match late {
+                Some(late) => combine::<Q>(resent, late),
+                None => resent,
+            }
+        })
     }
 }
 
@@ -416,11 +523,36 @@ impl Backoff {
 }
 
 impl Members {
-    /// Moves to the next member, unless a concurrent call already has.
+    fn new_history(&self, is_small: bool) -> History {
+        History {
+            backoff: Backoff::new(self.connections.len()),
+            short_attempts_left: if is_small { self.short_attempts } else { 0 },
+            last_error: None,
+            is_outcome_unknown: false,
+            is_token_reloaded: false,
+            protocol_errors: 0,
+            has_late_response: None,
+        }
+    }
+
     fn fail_over(&self, member: usize, error: &CallError) {
         if error.is_not_serving() {
             self.connections[member].reconnect();
         }
+        self.advance(member);
+    }
+
+    /// Moves away from a member that a follower read has found unhealthy.
+    fn leave(&self, member: usize) {
+        if !self.moved.is_active() {
+            self.moved.start(MOVE_INTERVAL);
+            self.connections[member].reconnect();
+            self.advance(member);
+        }
+    }
+
+    /// Moves to the next member, unless a concurrent call already has.
+    fn advance(&self, member: usize) {
         let next = (member + 1) % self.connections.len();
         let _ = self
             .current
@@ -428,20 +560,10 @@ impl Members {
     }
 }
 
-/// Whether the store needs only one small commit. Bulk actions and searches can take seconds.
-fn is_small_write<Q: Method>(request: &Q) -> bool {
-    const PATHS: [&str; 9] = [
-        v1::CreateRequest::PATH,
-        v1::CreateBatchRequest::PATH,
-        v1::ClaimRequest::PATH,
-        v1::ExtendRequest::PATH,
-        v1::CompleteRequest::PATH,
-        v1::FailRequest::PATH,
-        v1::ReleaseRequest::PATH,
-        v1::SettleBatchRequest::PATH,
-        v1::WriteRequest::PATH,
-    ];
-    PATHS.contains(&Q::PATH) && request.encoded_len() < SMALL_REQUEST_BYTES
+fn is_from_unhealthy_member(response: &dyn Any) -> bool {
+    let get = response.downcast_ref::<v1::GetRecordsResponse>();
+    let list = response.downcast_ref::<v1::ListRecordsResponse>();
+    get.is_some_and(|it| it.member_unhealthy) || list.is_some_and(|it| it.member_unhealthy)
 }
 
 /// Frequent polls of a task must not each fetch its payload.

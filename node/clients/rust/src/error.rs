@@ -107,13 +107,17 @@ impl CallError {
         }
     }
 
-    /// For use when an earlier attempt may have taken effect. An error that only shows that the last attempt had no
-    /// effect becomes OUTCOME_UNKNOWN. That includes a lack of space: a delayed attempt can arrive once there is room.
-    pub(crate) fn into_outcome_unknown(self) -> CallError {
-        let is_inconclusive = self.retry_action() != RetryAction::Stop
+    /// Whether the error only shows that the last attempt had no effect. That includes a lack of space: a delayed attempt
+    /// can arrive once there is room.
+    pub(crate) fn is_inconclusive(&self) -> bool {
+        self.retry_action() != RetryAction::Stop
             || matches!(self.reason(), "DISK_HIGH_WATER" | "QUEUE_FULL")
-            || matches!(self.code, Code::Unauthenticated | Code::PermissionDenied);
-        if !is_inconclusive {
+            || matches!(self.code, Code::Unauthenticated | Code::PermissionDenied)
+    }
+
+    /// For use when an earlier attempt may have taken effect. An inconclusive error becomes OUTCOME_UNKNOWN.
+    pub(crate) fn into_outcome_unknown(self) -> CallError {
+        if !self.is_inconclusive() {
             return self;
         }
         CallError {

@@ -150,8 +150,8 @@ async function follow(
 }
 
 const calls: Record<string, (command: Command) => unknown> = {
-  create: ({ n, queue, payload, id, kind, priority, delay_ms, timeout_ms }) => {
-    const signal = signalOf(n);
+  create: ({ n, queue, payload, id, kind, priority, delay_ms, timeout_ms, abortable }) => {
+    const signal = abortable ? signalOf(n) : undefined;
     return store.create(queue, fromData(payload), {
       id,
       kind,

@@ -41,7 +41,9 @@ impl Driver {
                     .await?;
                 let results = created.results.into_iter().flat_map(|item| item.result);
                 let results = results.map(|result| match result {
-                    v1::create_result::Result::Created(created) => json!({"id": created.id}),
+                    v1::create_result::Result::Created(created) => {
+                        json!({"id": created.id, "existed": created.existed})
+                    }
                     v1::create_result::Result::Error(error) => json!({"error": error.reason}),
                 });
                 return Ok(results.collect());

@@ -247,7 +247,8 @@ func (d *driver) createMany(ctx context.Context, queue taskstore.Queue[any, any]
 	}
 	results := make([]object, len(created))
 	for i := range created {
-		if results[i] = (object{"id": created[i].ID}); batch != nil && batch.Errors[i] != nil {
+		results[i] = object{"id": created[i].ID, "existed": created[i].Existed}
+		if batch != nil && batch.Errors[i] != nil {
 			results[i] = object{"error": reason(batch.Errors[i])}
 		}
 	}

@@ -22,6 +22,8 @@ func (r *GetRecordsResponse) UnmarshalProtobuf(data []byte) error {
 			return eachField(content, r.Records[len(r.Records)-1].setField)
 		case 2:
 			r.Revision = number
+		case 3:
+			r.MemberUnhealthy = number != 0
 		}
 		return nil
 	})

@@ -31,7 +31,7 @@ impl Recorder {
     /// Returns a client that records new tasks. It also reads tasks and workflows, and runs transactions that create or
     /// complete tasks. It accepts the settings of queues and groups, without enforcing them. Its other calls fail.
     pub fn client(&self) -> TaskStoreClient {
-        TaskStoreClient::new(Vec::new(), Some(self.clone()))
+        TaskStoreClient::new(Vec::new(), 0, Some(self.clone()))
     }
 
     /// Returns the tasks of a queue in creation order. If the queue has a kind, returns only those of that kind.

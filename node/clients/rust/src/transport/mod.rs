@@ -3,6 +3,8 @@
 pub(crate) mod cluster_view;
 pub(crate) mod connection;
 pub(crate) mod leader;
+pub(crate) mod overdue;
+pub(crate) mod period;
 mod probe;
 mod proxy;
 pub(crate) mod slots;

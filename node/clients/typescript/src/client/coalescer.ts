@@ -22,8 +22,12 @@ export interface Batching<Result, Response> {
 interface Waiting<Result> {
   size: number;
   call: Call;
-  resolve: (result: Result | Promise<Result>) => void;
+  resolve: (result: Result) => void;
   reject: (error: unknown) => void;
+  /** Set once it is repeated alone. */
+  alone?: Promise<void>;
+  /** The result from a batch that was overdue, in case the repeated call fails. */
+  late?: Result;
 }
 
 /**
@@ -72,20 +76,26 @@ export class Coalescer<Result, Response> {
     const history = { inDoubt: false };
     const deadline = performance.now() + this.transport.deadlineMs;
     // A rejected call is repeated alone, to get the error that it would have got without the others.
-    const alone = ({ call, resolve }: Waiting<Result>, inDoubt: boolean) =>
-      resolve(this.#send({ ...call, history: { inDoubt }, deadlineMs: deadline - performance.now() }));
+    const alone = (one: Waiting<Result>, inDoubt: boolean) =>
+      (one.alone ??= this.#send<Result>({
+        ...one.call,
+        history: { inDoubt },
+        deadlineMs: deadline - performance.now(),
+      }).then(one.resolve, (error: unknown) => (one.late ? one.resolve(one.late) : one.reject(error))));
+    const resend = () => Promise.all(batch.map((one) => alone(one, history.inDoubt)));
     const bodies = batch.map(({ call }) => call.body);
-    const request = { ...this.batching.merge(bodies, path), history };
+    const request = { ...this.batching.merge(bodies, path), history, resend };
     try {
       for (const [one, item] of zip(batch, this.batching.split(await this.#send(request), bodies))) {
-        if (item.error) alone(one, history.inDoubt || item.error.reason === "OUTCOME_UNKNOWN");
+        if (item.error) void alone(one, history.inDoubt || item.error.reason === "OUTCOME_UNKNOWN");
+        else if (one.alone) one.late = item.result;
         else one.resolve(item.result);
       }
     } catch (error) {
       if (hasReason(error, "PATH_NOT_FOUND")) this.#unsupportedUntil = performance.now() + UNSUPPORTED_MS;
       const maySucceedAlone = isMalformed(error) || hasReason(error, "FEATURE_NOT_ACTIVE") || request.isFastPath;
       for (const one of batch) {
-        if (maySucceedAlone) alone(one, history.inDoubt);
+        if (maySucceedAlone) void alone(one, history.inDoubt);
         else one.reject(error);
       }
     }

@@ -21,6 +21,16 @@ export interface NoResponse {
   readonly text: string;
 }
 
+/** An attempt that has timed out, but is still open. */
+export interface Overdue extends NoResponse {
+  /** Set when it has ended. */
+  received?: Response | NoResponse;
+  readonly ended: Promise<void>;
+  close(): void;
+}
+
+export type Received = Response | NoResponse | Overdue;
+
 export interface Attempt {
   readonly endpoint: Endpoint;
   /** The whole request, with its headers. */
@@ -29,7 +39,20 @@ export interface Attempt {
   readonly timeoutMs: number;
   /** When the whole call times out, on the clock of `performance.now()`. */
   readonly deadline: number;
+  /** If it times out before this time, it stays open until then, as an `Overdue`. */
+  readonly overdueEnd: number;
   readonly signal: AbortSignal | undefined;
+}
+
+/** The request that a connection carries. */
+interface Exchange {
+  readonly parser: ReturnType<typeof parseResponse>;
+  readonly signal: AbortSignal | undefined;
+  readonly abort: () => void;
+  timer: NodeJS.Timeout;
+  deadline: number;
+  overdueEnd: number;
+  resolve: (received: Received) => void;
 }
 
 /** A connection that carries one request at a time. It keeps the process alive only while it does. */
@@ -37,12 +60,7 @@ class Connection {
   readonly #socket: net.Socket;
   #state: "connecting" | "handshake" | "open" = "connecting";
   #idleSince = 0;
-  #current?: {
-    parser: ReturnType<typeof parseResponse>;
-    timer: NodeJS.Timeout;
-    deadline: number;
-    end: (received: Response | NoResponse) => void;
-  };
+  #current?: Exchange;
 
   constructor({ host, port, tls: isTls }: Endpoint, settings: Settings) {
     const name = settings.serverName || host;
@@ -80,24 +98,17 @@ class Connection {
   }
 
   get isReusable(): boolean {
-    return !this.#socket.destroyed && performance.now() - this.#idleSince < IDLE_MS;
+    return !this.#socket.destroyed && !this.#current && performance.now() - this.#idleSince < IDLE_MS;
   }
 
-  send({ message, timeoutMs, deadline, signal }: Attempt): Promise<Response | NoResponse> {
+  send({ message, timeoutMs, deadline, overdueEnd, signal }: Attempt): Promise<Received> {
     this.#socket.write(message);
     return new Promise((resolve) => {
       const abort = () => this.#fail("the call was aborted");
       const timer = setTimeout(() => this.#onTimeout("the request timed out"), timeoutMs);
       const parser = parseResponse();
       parser.next();
-      const end = (received: Response | NoResponse) => {
-        clearTimeout(timer);
-        signal?.removeEventListener("abort", abort);
-        this.#current = undefined;
-        this.#idleSince = performance.now();
-        resolve(received);
-      };
-      this.#current = { parser, timer, deadline, end };
+      this.#current = { parser, signal, abort, timer, deadline, overdueEnd, resolve };
       signal?.addEventListener("abort", abort);
     });
   }
@@ -116,7 +127,7 @@ class Connection {
       const step = current.parser.next(chunk);
       if (step.done) {
         if (!step.value.keepAlive) this.close();
-        current.end(step.value);
+        this.#end(step.value);
       } else if (performance.now() < current.deadline) current.timer.refresh();
       else this.#fail("the request timed out");
     } catch (error) {
@@ -128,9 +139,25 @@ class Connection {
   #onTimeout(text: string): void {
     const [state, bytesRead] = [this.#state, this.#socket.bytesRead];
     setImmediate(() => {
-      if (this.#state === state && this.#socket.bytesRead === bytesRead) this.#fail(text);
-      else this.#current?.timer.refresh();
+      const current = this.#current;
+      if (this.#state !== state || this.#socket.bytesRead !== bytesRead) current?.timer.refresh();
+      else if (state === "open" && current && performance.now() < current.overdueEnd) this.#keepOpen(current, text);
+      else this.#fail(text);
     });
+  }
+
+  #keepOpen(current: Exchange, text: string): void {
+    const { resolve, overdueEnd } = current;
+    current.timer = setTimeout(() => this.#onTimeout(text), overdueEnd - performance.now());
+    [current.deadline, current.overdueEnd] = [overdueEnd, 0];
+    const ended = new Promise<void>((resolveEnded) => {
+      current.resolve = (received) => {
+        overdue.received = received;
+        resolveEnded();
+      };
+    });
+    const overdue: Overdue = { failure: "lost", text, ended, close: () => this.#fail(text) };
+    resolve(overdue);
   }
 
   #onError({ code = "", message }: NodeJS.ErrnoException): void {
@@ -143,7 +170,17 @@ class Connection {
 
   #fail(text: string, failure: NoResponse["failure"] = this.#state === "open" ? "lost" : "not sent"): void {
     this.close();
-    this.#current?.end({ failure, text });
+    this.#end({ failure, text });
+  }
+
+  #end(received: Response | NoResponse): void {
+    if (!this.#current) return;
+    const { timer, signal, abort, resolve } = this.#current;
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", abort);
+    this.#current = undefined;
+    this.#idleSince = performance.now();
+    resolve(received);
   }
 }
 
@@ -153,14 +190,14 @@ export class Connections {
   readonly #idle = new Map<Endpoint, Connection[]>();
   readonly #handshakes = new Map<Connection, Endpoint>();
   /** The attempts that wait for a connection. */
-  readonly #queued = new Map<Attempt, (received: Promise<Response | NoResponse>) => void>();
+  readonly #queued = new Map<Attempt, (received: Promise<Received>) => void>();
   #sweeper?: NodeJS.Timeout;
 
   constructor(settings: Settings) {
     this.#settings = settings;
   }
 
-  send(attempt: Attempt): Promise<Response | NoResponse> {
+  send(attempt: Attempt): Promise<Received> {
     return this.#trySend(attempt) ?? this.#queue(attempt);
   }
 
@@ -172,7 +209,7 @@ export class Connections {
   }
 
   /** Returns nothing if no connection is idle and none may be opened. */
-  #trySend(attempt: Attempt): Promise<Response | NoResponse> | undefined {
+  #trySend(attempt: Attempt): Promise<Received> | undefined {
     const { endpoint } = attempt;
     try {
       const connection = this.#take(endpoint) ?? this.#open(endpoint);
@@ -186,9 +223,9 @@ export class Connections {
     }
   }
 
-  #queue(attempt: Attempt): Promise<Response | NoResponse> {
+  #queue(attempt: Attempt): Promise<Received> {
     return new Promise((resolve) => {
-      const leave = (received: Promise<Response | NoResponse> | NoResponse) => {
+      const leave = (received: Promise<Received> | NoResponse) => {
         this.#queued.delete(attempt);
         clearTimeout(timer);
         attempt.signal?.removeEventListener("abort", giveUp);

@@ -71,9 +71,14 @@ function parseProblem(text: string): StoreError | undefined {
   }
 }
 
+/** Whether an error leaves open what became of an earlier attempt. */
+export function isInconclusive(error: unknown): boolean {
+  return !hasReason(error, ...CONCLUSIVE);
+}
+
 /** Returns the error to throw when an earlier attempt may have taken effect. */
 export function afterDoubt(error: unknown): StoreError {
-  return hasReason(error, ...CONCLUSIVE) ? (error as StoreError) : outcomeUnknown(error);
+  return isInconclusive(error) ? outcomeUnknown(error) : (error as StoreError);
 }
 
 export function outcomeUnknown(cause: unknown): StoreError {

@@ -2,8 +2,9 @@ import { performance, sleep } from "../clock.js";
 import { StoreError } from "../errors.js";
 import type { Logger } from "../logger.js";
 import { newId, type Body } from "../protocol/codec.js";
-import { Connections } from "./connections.js";
-import { Backoff, afterDoubt, classify } from "./retry.js";
+import { Connections, type Overdue, type Received } from "./connections.js";
+import { finalResponse, foundTask, keepNewTasks } from "./overdue.js";
+import { Backoff, afterDoubt, classify, isInconclusive } from "./retry.js";
 import type { Endpoint, Settings } from "./settings.js";
 import { Lanes, endsWait, type Lane, type Polled } from "./slots.js";
 import { TokenFile } from "./token.js";
@@ -13,11 +14,16 @@ export const NAMESPACES_PATH = "/v1/namespaces";
 const INCARNATION_HEADER = "taskstore-incarnation";
 /** Timeout of one attempt before failing over. Capped at half of the deadline. */
 const ATTEMPT_MS = 5_000;
-/** The same for the first attempt at a small write. By then a frozen leader has a successor. */
-const FIRST_ATTEMPT_MS = 2_000;
+/** When a small request is resent. By then a frozen leader has a successor. */
+const SHORT_ATTEMPT_MS = 2_000;
+/** How long there are no short attempts after a late response. */
+const SLOW_STORE_MS = 60_000;
+/** Minimum interval between moves away from an unhealthy member, since all may be unhealthy. */
+const MOVE_INTERVAL_MS = 5_000;
 const SMALL_REQUEST_BYTES = 64 << 10;
-/** The calls that need only one commit. Bulk actions and searches can take seconds. */
-const SINGLE_WRITE = /(\/tasks|:(batch|claim|extend|complete|fail|release|settle|write))$/;
+/** The calls that need only one commit or lookup. Bulk actions and searches can take seconds. */
+const SMALL_POST = /(\/tasks|:(batch|claim|extend|complete|fail|release|settle|write|get))$/;
+const TASK_PATH = /^\/tasks\/[^/]+$/;
 /** The store closes the connection without a response if a request is larger. */
 const REQUEST_BYTES_MAX = 8 << 20;
 /** A request that is still failing after this long logs one warning. */
@@ -42,6 +48,8 @@ export interface Request {
   readonly once?: boolean;
   /** Makes one attempt, within half of the deadline. After a failure, the next request goes to another member. */
   readonly isFastPath?: boolean;
+  /** Resends the calls of an overdue fast path, which waits for its late response until they have ended. */
+  readonly resend?: () => Promise<unknown>;
   /** Shared by requests that repeat the same change. */
   readonly history?: History;
 }
@@ -51,11 +59,19 @@ export interface History {
   inDoubt: boolean;
 }
 
-/** The times of a call, on the clock of `performance.now()`. */
+/** What a call waits for. Times are on the clock of `performance.now()`. */
 interface Wait {
   end: number;
   /** Until when a long poll queues for a slot. */
   queueEnd: number;
+  /** The attempts that are kept open, newest first. */
+  overdue: Overdue[] | undefined;
+}
+
+interface Parsed<T> {
+  readonly response: T;
+  /** Whether its long poll was cut short. */
+  isCutShort: boolean;
 }
 
 /** Sends requests to the current member, retries them, and fails over to the next member. */
@@ -65,6 +81,8 @@ export class Transport {
   readonly #token: TokenFile;
   readonly #base: string;
   #current = 0;
+  #slowUntil = 0;
+  #nextMove = 0;
 
   constructor(
     readonly settings: Settings,
@@ -82,10 +100,11 @@ export class Transport {
   async send<T>(request: Request, parse = JSON.parse as (text: string) => T): Promise<T> {
     const history = request.history ?? { inDoubt: false };
     // The first poll does not queue, so that a wait for something that is ready returns at once.
-    const wait = { end: performance.now() + (request.waitMs ?? 0), queueEnd: 0 };
+    const wait: Wait = { end: performance.now() + (request.waitMs ?? 0), queueEnd: 0, overdue: undefined };
     try {
       for (; ; wait.queueEnd = wait.end) {
         const { response, isCutShort } = await this.#retry(request, parse, history, wait);
+        if (wait.overdue) return await this.#withNewTasks(response, wait.overdue, parse);
         if (!isCutShort) return response;
         if (endsWait(response as Polled)) {
           if (request.body) return response;
@@ -98,13 +117,64 @@ export class Transport {
         }
       }
     } catch (error) {
-      const cause: unknown = request.signal?.aborted ? request.signal.reason : error;
+      let cause: unknown = request.signal?.aborted ? request.signal.reason : error;
+      if (wait.overdue) {
+        const late = await this.#lateOutcome(request, wait.overdue, parse, cause);
+        if ("response" in late) return await this.#withNewTasks(late.response, wait.overdue, parse);
+        cause = late.error;
+      }
       throw history.inDoubt ? afterDoubt(cause) : cause;
+    } finally {
+      if (wait.overdue?.some(finalResponse)) this.#slowUntil = performance.now() + SLOW_STORE_MS;
+      wait.overdue?.forEach((attempt) => attempt.close());
     }
   }
 
   close(): void {
     this.#connections.close();
+  }
+
+  /** Returns the outcome of a call whose retries have ended with `error`. */
+  async #lateOutcome<T>(
+    request: Request,
+    overdue: Overdue[],
+    parse: (text: string) => T,
+    error: unknown,
+  ): Promise<{ response: T } | { error: unknown }> {
+    if (isInconclusive(error)) {
+      // Waiting for all of them keeps a resend from overtaking the next call.
+      const ended = Promise.all(overdue.map((attempt) => attempt.ended));
+      await (request.isFastPath && request.resend ? Promise.race([ended, request.resend()]) : ended);
+    }
+    for (const received of overdue.map(finalResponse)) {
+      const accepted = this.#accept(received, parse);
+      if (accepted) return accepted;
+      if (received && isInconclusive(error)) error = classify("", received).error;
+    }
+    return { error };
+  }
+
+  async #withNewTasks<T>(response: T, overdue: Overdue[], parse: (text: string) => T): Promise<T> {
+    for (const attempt of overdue) {
+      if (!foundTask(response)) break;
+      await attempt.ended;
+      const late = this.#accept(attempt.received, parse);
+      if (late) keepNewTasks(response, late.response);
+    }
+    return response;
+  }
+
+  /** Parses a member's successful response. */
+  #accept<T>(received: Received | undefined, parse: (text: string) => T): Parsed<T> | undefined {
+    if (!received || "failure" in received || received.status >= 300) return undefined;
+    try {
+      const response = parse(received.text);
+      this.#raiseIncarnation(Number(received.headers.get(INCARNATION_HEADER)) >>> 0);
+      return { response, isCutShort: false };
+    } catch {
+      // Not a member's response, which `classify` reports.
+      return undefined;
+    }
   }
 
   /** Takes a slot for an attempt, unless none is free before the deadline. */
@@ -118,12 +188,7 @@ export class Transport {
     return (await lane.acquire(deadline, request.signal)) ? { lane, pollMsMax: 0 } : null;
   }
 
-  async #retry<T>(
-    request: Request,
-    parse: (text: string) => T,
-    history: History,
-    wait: Wait,
-  ): Promise<{ response: T; isCutShort: boolean }> {
+  async #retry<T>(request: Request, parse: (text: string) => T, history: History, wait: Wait): Promise<Parsed<T>> {
     const { signal } = request;
     const { endpoints } = this.settings;
     const start = performance.now();
@@ -132,12 +197,13 @@ export class Transport {
     const backoff = new Backoff(endpoints.length);
     const tlsFailures = new Set<Endpoint>();
     let [hasWarned, hasReloadedToken] = [false, false];
-    for (let lastError: StoreError | undefined; ;) {
+    // Behind one address, the second attempt can reach the same member.
+    let shortAttempts = (endpoints.length === 1 ? 2 : 1) - Number(history.inDoubt);
+    for (let lastError: StoreError | undefined; ; shortAttempts--) {
       const slot = await this.#acquire(request, wait, deadline);
       if (!slot) throw lastError ?? new StoreError("QUOTA", "timed out waiting for a free connection");
       let now = performance.now();
-      const index = this.#current;
-      const endpoint = endpoints[index];
+      const endpoint = endpoints[this.#current];
       // A retry long-polls only for the remaining time.
       const waitLeftMs = Math.max(Math.round(wait.end - now), 0);
       const pollMs = Math.min(waitLeftMs, slot.pollMsMax);
@@ -147,24 +213,24 @@ export class Transport {
         signal?.throwIfAborted();
         if (!endpoint) throw new Error("there are no endpoints");
         message = this.#encode(request, endpoint, pollMs, isShortened);
-        const isFirst = !lastError && !history.inDoubt;
-        const attemptMs = isFirst && isSmallWrite(request, message) ? FIRST_ATTEMPT_MS : ATTEMPT_MS;
+        const isSmall = isSmallRequest(request, message);
+        const attemptMs = isSmall && shortAttempts > 0 && now >= this.#slowUntil ? SHORT_ATTEMPT_MS : ATTEMPT_MS;
+        // The calls of a batch have later deadlines than the batch.
+        const overdueEnd = isSmall ? Math.min(now + ATTEMPT_MS, request.isFastPath ? Infinity : deadline) : 0;
         const timeoutMs = Math.max(Math.min(deadline - now, Math.min(attemptMs, deadlineMs / 2) + pollMs), 1);
-        received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, signal });
+        received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, overdueEnd, signal });
       } finally {
         slot.lane.release();
       }
-      if ("status" in received && received.status < 300) {
-        try {
-          const response = parse(received.text);
-          this.#raiseIncarnation(Number(received.headers.get(INCARNATION_HEADER)) >>> 0);
-          // The store rejects a transaction early if waiting cannot help.
-          const isEarly = slot.lane === this.#lanes.transactions && performance.now() - now < pollMs / 2;
-          return { response, isCutShort: isShortened && !isEarly };
-        } catch {
-          // Not a member's response, which `classify` reports.
-        }
+      const accepted = this.#accept(received, parse);
+      if (accepted) {
+        if ((accepted.response as { member_unhealthy?: boolean } | null)?.member_unhealthy) this.#leave(endpoint);
+        // The store rejects a transaction early if waiting cannot help.
+        const isEarly = slot.lane === this.#lanes.transactions && performance.now() - now < pollMs / 2;
+        accepted.isCutShort = isShortened && !isEarly;
+        return accepted;
       }
+      if ("ended" in received) (wait.overdue ??= []).unshift(received);
       const failed = classify(endpoint.url, received);
       lastError = failed.error;
       history.inDoubt ||= failed.mayHaveApplied && request.method !== "GET" && !request.readOnly;
@@ -180,10 +246,9 @@ export class Transport {
       if (failed.next !== "retry") {
         // A new connection lets a Service choose another member.
         if ("status" in received) this.#connections.close(endpoint);
-        // A concurrent request may have failed over already.
-        if (this.#current === index) this.#current = (index + 1) % endpoints.length;
+        this.#failOver(endpoint);
       }
-      if (request.isFastPath) throw failed.error;
+      if (request.isFastPath || wait.overdue?.some(finalResponse)) throw failed.error;
       const pauseMs = backoff.after(failed, Buffer.byteLength(message), Math.random());
       now = performance.now();
       if (tlsFailures.size === endpoints.length || now + pauseMs >= deadline) throw failed.error;
@@ -193,6 +258,20 @@ export class Transport {
       }
       if (pauseMs > 0) await sleep(pauseMs, undefined, { signal });
     }
+  }
+
+  /** Moves to the next member, unless a concurrent request already has. */
+  #failOver(from: Endpoint): void {
+    const { endpoints } = this.settings;
+    if (endpoints[this.#current] === from) this.#current = (this.#current + 1) % endpoints.length;
+  }
+
+  /** Moves away from a member that a follower read has found unhealthy. */
+  #leave(endpoint: Endpoint): void {
+    if (performance.now() < this.#nextMove) return;
+    this.#nextMove = performance.now() + MOVE_INTERVAL_MS;
+    this.#connections.close(endpoint);
+    this.#failOver(endpoint);
   }
 
   #raiseIncarnation(seen: number): void {
@@ -240,6 +319,8 @@ function encodeQuery(query: Query): string {
   return pairs.length > 0 ? `?${pairs.join("&")}` : "";
 }
 
-function isSmallWrite({ method, path, waitMs }: Request, message: string | Buffer): boolean {
-  return method === "POST" && !waitMs && message.length < SMALL_REQUEST_BYTES && SINGLE_WRITE.test(path);
+/** Whether it is a small write or a single read, which a healthy store serves at once. */
+function isSmallRequest({ method, path, waitMs }: Request, message: string): boolean {
+  if (waitMs || message.length >= SMALL_REQUEST_BYTES) return false;
+  return method === "GET" ? TASK_PATH.test(path) : method === "POST" && SMALL_POST.test(path);
 }

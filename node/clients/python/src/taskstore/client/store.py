@@ -14,6 +14,7 @@ from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.transport.async_connection import AsyncConnections
 from taskstore.transport.coalescer import Call
 from taskstore.transport.connection import Connections
+from taskstore.transport.retry import Disconnect, Overdue
 from taskstore.transport.settings import Settings
 from taskstore.transport.slots import SlotRequest
 
@@ -121,10 +122,10 @@ class Store(_Client[Lock]):
     def run(self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
 
-        def send(poll_max: float) -> Response | NoResponse:
+        def send(poll_max: float) -> Response | NoResponse | Overdue:
             return self._send(cast("Attempt", flow.send(poll_max)))
 
-        response: Response | NoResponse | None = None
+        response: Response | NoResponse | Overdue | None = None
         try:
             while True:
                 step = flow.send(response)
@@ -132,6 +133,10 @@ class Store(_Client[Lock]):
                     response = self._pool().slots[step.lane].run(step.end, send)
                 elif isinstance(step, Call):
                     step.coalescer.wait(step, partial(Store.run, self))
+                elif isinstance(step, Overdue):
+                    step.wait()
+                elif isinstance(step, Disconnect):
+                    self._pool().disconnect(step.member)
                 else:
                     time.sleep(cast("float", step))
         except StopIteration as end:
@@ -139,7 +144,7 @@ class Store(_Client[Lock]):
         finally:
             flow.close()
 
-    def _send(self, attempt: Attempt) -> Response | NoResponse:
+    def _send(self, attempt: Attempt) -> Response | NoResponse | Overdue:
         return self._pool().send(attempt)
 
     def _pool(self) -> Connections:
@@ -179,10 +184,10 @@ class AsyncStore(_Client[AsyncLock]):
     async def run(self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
 
-        def send(poll_max: float) -> Awaitable[Response | NoResponse]:
+        def send(poll_max: float) -> Awaitable[Response | NoResponse | Overdue]:
             return self._send(cast("Attempt", flow.send(poll_max)))
 
-        response: Response | NoResponse | None = None
+        response: Response | NoResponse | Overdue | None = None
         try:
             while True:
                 step = flow.send(response)
@@ -190,6 +195,10 @@ class AsyncStore(_Client[AsyncLock]):
                     response = await self._pool().slots[step.lane].run_async(step.end, send)
                 elif isinstance(step, Call):
                     await step.coalescer.wait_async(step, partial(AsyncStore.run, self))
+                elif isinstance(step, Overdue):
+                    await step.wait()
+                elif isinstance(step, Disconnect):
+                    self._pool().disconnect(step.member)
                 else:
                     await asyncio.sleep(cast("float", step))
         except StopIteration as end:
@@ -197,7 +206,7 @@ class AsyncStore(_Client[AsyncLock]):
         finally:
             flow.close()
 
-    async def _send(self, attempt: Attempt) -> Response | NoResponse:
+    async def _send(self, attempt: Attempt) -> Response | NoResponse | Overdue:
         return await self._pool().send(attempt)
 
     def _pool(self) -> AsyncConnections:

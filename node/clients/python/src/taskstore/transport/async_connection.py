@@ -13,7 +13,7 @@ from .coalescer import BatchKind, Coalescer
 from .connection import CONNECT_SECONDS, no_response, queue_timeout
 from .http1 import ParsedResponse, Parser, encode_request, parse_response
 from .pool import IdlePool
-from .retry import Attempt, NoResponse, Response, Retrier, TransportFailure
+from .retry import Attempt, NoResponse, Overdue, Response, Retrier, TransportFailure
 from .slots import LANES, Slots
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ class AsyncConnection(asyncio.Protocol):
 
     idle_since = 0.0
     _transport: asyncio.Transport
-    _pending: tuple[Parser[ParsedResponse], asyncio.Future[ParsedResponse]] | None = None
+    _pending: tuple[Parser[ParsedResponse], asyncio.Future[Any]] | None = None
     """The parser and the future of the response in flight."""
     _reads = 0
     """Number of reads so far, to detect a stalled response."""
@@ -93,9 +93,9 @@ class AsyncConnection(asyncio.Protocol):
         if self._pending is not None and not self._pending[1].done():
             self._pending[1].set_exception(error)
 
-    async def request(self, attempt: Attempt) -> ParsedResponse:
+    async def request(self, attempt: Attempt) -> ParsedResponse | Overdue:
         """Send a request and wait for the response."""
-        received: asyncio.Future[ParsedResponse] = asyncio.get_running_loop().create_future()
+        received: asyncio.Future[ParsedResponse | Overdue] = asyncio.get_running_loop().create_future()
         parser = parse_response()
         next(parser)
         self._pending = parser, received
@@ -107,7 +107,8 @@ class AsyncConnection(asyncio.Protocol):
         try:
             return await received
         finally:
-            self._pending = None
+            if self._pending[1] is received:
+                self._pending = None
             if self._timer is not None:
                 self._timer.cancel()
 
@@ -116,10 +117,18 @@ class AsyncConnection(asyncio.Protocol):
         now = self._reads, self._transport.get_write_buffer_size()
         left = attempt.end - clock.monotonic()
         if now == before or left <= 0:
-            self._fail(TimeoutError("timed out waiting for a response"))
+            self._time_out(attempt)
         else:
             loop = asyncio.get_running_loop()
             self._timer = loop.call_later(min(attempt.timeout, left), self._check_progress, attempt, now)
+
+    def _time_out(self, attempt: Attempt) -> None:
+        if self._pending and not self._pending[1].done() and clock.monotonic() < attempt.overdue_end:
+            parser, received = self._pending
+            self._pending = parser, received.get_loop().create_future()
+            received.set_result(AsyncOverdue(self, self._pending[1], attempt.overdue_end))
+        else:
+            self._fail(TimeoutError("timed out waiting for a response"))
 
     def is_open(self) -> bool:
         """Return whether the connection is still open."""
@@ -130,32 +139,65 @@ class AsyncConnection(asyncio.Protocol):
         self._transport.abort()
 
 
+class AsyncOverdue(Overdue):
+    """The connection keeps reading the response in the background."""
+
+    def __init__(
+        self, connection: AsyncConnection, received: asyncio.Future[ParsedResponse], end: float
+    ) -> None:
+        self._connection = connection
+        self._received = received
+        self._timer = received.get_loop().call_later(end - clock.monotonic(), self.close)
+        # Otherwise asyncio would log an exception that nobody has retrieved.
+        received.add_done_callback(lambda _: self.poll())
+
+    def poll(self) -> Response | None:
+        """Return the response, if it has arrived."""
+        if not self._received.done() or self._received.cancelled() or self._received.exception():
+            return None
+        return self._received.result().response
+
+    async def wait(self) -> None:
+        """Wait for the response or the attempt's end."""
+        await asyncio.wait([self._received])
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._timer.cancel()
+        self._received.cancel()
+        self._connection.close()
+
+
 class AsyncConnections:
     """The connection pool of one event loop."""
 
     def __init__(self, settings: Settings, retrier: Retrier) -> None:
         self._settings = settings
         self._idle: IdlePool[AsyncConnection] = IdlePool()
+        self.disconnect = self._idle.disconnect
         self.slots = {lane: Slots(lane) for lane in LANES}
         self.coalescers = {kind: Coalescer(kind, retrier) for kind in BatchKind}
 
-    async def send(self, attempt: Attempt) -> Response | NoResponse:
+    async def send(self, attempt: Attempt) -> Response | NoResponse | Overdue:
         """Send one attempt, reusing an idle connection if possible."""
         try:
             connection = self._idle.take(attempt.member) or await self._connect(attempt)
         except OSError as error:
             return no_response(error, TransportFailure.NOT_SENT)
-        must_close = True
         try:
-            response, must_close = await connection.request(attempt)
-        except OSError as error:
-            return no_response(error, TransportFailure.LOST)
-        finally:
-            if must_close or response.is_not_serving:
-                connection.close()
-            else:
-                self._idle.keep(attempt.member, connection)
-        return response
+            received = await connection.request(attempt)
+        except BaseException as error:
+            connection.close()
+            if isinstance(error, OSError):
+                return no_response(error, TransportFailure.LOST)
+            raise
+        if isinstance(received, Overdue):
+            return received
+        if received.must_close or received.response.is_not_serving:
+            connection.close()
+        else:
+            self._idle.keep(attempt.member, connection)
+        return received.response
 
     async def _connect(self, attempt: Attempt) -> AsyncConnection:
         start, turn = clock.monotonic(), asyncio.Event()

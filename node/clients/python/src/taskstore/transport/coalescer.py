@@ -3,6 +3,8 @@
 A batch is only a fast path, and gets one attempt. A call that it does not serve continues alone, so errors
 and retries are the same as without batching. A call joins only a batch that has not been sent, so reads stay
 linearizable. Batches have a thread or task of their own, so that cancelling a caller affects no other.
+
+The calls of an overdue batch continue alone too, and fall back on its late response.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ import asyncio
 import threading
 from collections import deque
 from enum import Enum, auto
+from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -105,6 +108,10 @@ class Coalescer:
                 left = call.start + self._retrier.seconds - clock.monotonic()
                 request = request._replace(seconds=max(left, 0.001), in_doubt=call.in_doubt)
             return (yield from self._retrier.send(request))
+        except StoreError:
+            if call.response is None:
+                raise
+            return call.response
         finally:
             self._active.discard(call)
 
@@ -151,7 +158,7 @@ class Coalescer:
             return None
 
     def _release(self, queue: deque[Call]) -> None:
-        """Let the calls of a sender that has ended continue alone."""
+        """Let the calls of a sender that has ended or is overdue continue alone."""
         with self._lock:
             if self._queue is queue:
                 self._queue = None
@@ -159,7 +166,7 @@ class Coalescer:
 
     def _send_all(self, queue: deque[Call]) -> Flow[None]:
         """Send batches until one fails: the other calls must not spend their deadline on its successors."""
-        seconds = self._retrier.seconds / 2
+        seconds, release = self._retrier.seconds / 2, partial(self._release, queue)
         while True:
             with self._lock:
                 taken = list(islice(queue, WRITE_BATCH_WRITES_MAX))
@@ -169,13 +176,14 @@ class Coalescer:
             # A batch must end before the deadline of each of its calls.
             earliest = clock.monotonic() - seconds
             calls = [call for call in taken if call.start > earliest and not call.is_cancelled()]
-            if calls and not (yield from self._send_batch(calls, seconds)):
+            # An overdue batch leaves the queue empty.
+            if calls and not ((yield from self._send_batch(calls, seconds, release)) and queue):
                 return
             _wake(queue, len(taken))
 
-    def _send_batch(self, calls: list[Call], seconds: float) -> Flow[bool]:
+    def _send_batch(self, calls: list[Call], seconds: float, on_overdue: Callable[[], None]) -> Flow[bool]:
         """Return whether the store accepted the batch."""
-        request = self._kind.merge(calls)._replace(seconds=seconds, is_fast_path=True)
+        request = self._kind.merge(calls)._replace(seconds=seconds, is_fast_path=True, on_overdue=on_overdue)
         for call in calls:
             call.in_doubt = True
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import select
 import socket
@@ -14,9 +15,9 @@ from urllib.parse import urlsplit
 from taskstore import clock
 
 from .coalescer import BatchKind, Coalescer
-from .http1 import ParsedResponse, encode_request, parse_response
+from .http1 import ParsedResponse, Parser, encode_request, parse_response
 from .pool import IdlePool
-from .retry import Attempt, NoResponse, Response, Retrier, TransportFailure
+from .retry import Attempt, NoResponse, Overdue, Response, Retrier, TransportFailure
 from .slots import LANES, Slots
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 CONNECT_SECONDS = 2.0
 """Connect timeout for each IP address."""
 READ_BYTES = 64 << 10
+POLL_SECONDS = 0.05
+"""How long a poll reads a late response that has begun to arrive."""
 
 
 class Connection:
@@ -35,7 +38,7 @@ class Connection:
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
         self._seconds = 0.0
-        self._is_readable = _readable_check(sock)
+        self.is_readable = _readable_check(sock)
         self.close = sock.close
         self.idle_since = 0.0
 
@@ -65,7 +68,7 @@ class Connection:
 
     def is_open(self) -> bool:
         """Return whether the connection is still open. An idle socket is readable only at EOF."""
-        return not self._is_readable()
+        return not self.is_readable()
 
     def _set_timeout(self, attempt: Attempt) -> None:
         seconds = _step_timeout(attempt)
@@ -73,7 +76,7 @@ class Connection:
             self._seconds = seconds
             self._socket.settimeout(seconds)
 
-    def request(self, attempt: Attempt) -> ParsedResponse:
+    def request(self, attempt: Attempt) -> ParsedResponse | Overdue:
         """Send a request and wait for the response."""
         unsent = memoryview(encode_request(attempt))
         try:
@@ -86,12 +89,56 @@ class Connection:
             pass  # A member may reject a request before reading all of it, so look for a response.
         parser = parse_response()
         next(parser)
+        try:
+            return self.receive(parser, attempt)
+        except TimeoutError:
+            if clock.monotonic() >= attempt.overdue_end:
+                raise
+        return BlockingOverdue(self, parser, attempt)
+
+    def receive(self, parser: Parser[ParsedResponse], attempt: Attempt) -> ParsedResponse:
+        """Read the rest of a response. After a `TimeoutError`, it can be called again."""
         while True:
             self._set_timeout(attempt)
             try:
                 parser.send(self._socket.recv(READ_BYTES))
             except StopIteration as end:
                 return end.value  # type: ignore[no-any-return]
+
+
+class BlockingOverdue(Overdue):
+    """Needs no thread: the response waits in the socket until it is polled."""
+
+    def __init__(self, connection: Connection, parser: Parser[ParsedResponse], attempt: Attempt) -> None:
+        self._connection = connection
+        self._parser: Parser[ParsedResponse] | None = parser
+        self._attempt = attempt._replace(timeout=math.inf, end=attempt.overdue_end)
+        self._response: Response | None = None
+
+    def poll(self) -> Response | None:
+        """Return the response, if it has arrived."""
+        if self._parser and self._connection.is_readable():
+            self._receive(self._attempt._replace(end=clock.monotonic() + POLL_SECONDS))
+        return self._response
+
+    def wait(self) -> None:
+        """Block until the response or the attempt's end."""
+        self._receive(self._attempt)
+
+    def _receive(self, attempt: Attempt) -> None:
+        if self._parser:
+            try:
+                self._response = self._connection.receive(self._parser, attempt).response
+            except TimeoutError:
+                return
+            except OSError:
+                pass  # The outcome stays unknown.
+            self.close()
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._parser = None
+        self._connection.close()
 
 
 def _start_tls(sock: socket.socket, context: ssl.SSLContext, name: str) -> ssl.SSLSocket:
@@ -116,26 +163,30 @@ class Connections:
         self._settings = settings
         self._idle: IdlePool[Connection] = IdlePool()
         self.close = self._idle.close
+        self.disconnect = self._idle.disconnect
         self.slots = {lane: Slots(lane) for lane in LANES}
         self.coalescers = {kind: Coalescer(kind, retrier) for kind in BatchKind}
 
-    def send(self, attempt: Attempt) -> Response | NoResponse:
+    def send(self, attempt: Attempt) -> Response | NoResponse | Overdue:
         """Send one attempt, reusing an idle connection if possible."""
         try:
             connection = self._idle.take(attempt.member) or self._connect(attempt)
         except OSError as error:
             return no_response(error, TransportFailure.NOT_SENT)
-        must_close = True
         try:
-            response, must_close = connection.request(attempt)
-        except OSError as error:
-            return no_response(error, TransportFailure.LOST)
-        finally:
-            if must_close or response.is_not_serving:
-                connection.close()
-            else:
-                self._idle.keep(attempt.member, connection)
-        return response
+            received = connection.request(attempt)
+        except BaseException as error:
+            connection.close()
+            if isinstance(error, OSError):
+                return no_response(error, TransportFailure.LOST)
+            raise
+        if isinstance(received, Overdue):
+            return received
+        if received.must_close or received.response.is_not_serving:
+            connection.close()
+        else:
+            self._idle.keep(attempt.member, connection)
+        return received.response
 
     def _connect(self, attempt: Attempt) -> Connection:
         start, turn = clock.monotonic(), threading.Event()

@@ -90,6 +90,11 @@ class IdlePool(Generic[C]):
         ]:
             wake()
 
+    def disconnect(self, member: str) -> None:
+        """Close the idle connections to a member."""
+        while connection := self.take(member):
+            connection.close()
+
     def close(self) -> None:
         """Close all idle connections, and any that are returned later."""
         with self._lock:

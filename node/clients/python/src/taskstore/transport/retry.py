@@ -5,14 +5,20 @@ The ids are set before the first attempt, so a request with an unknown outcome c
 
 The logic does no I/O. Generators yield each slot request, attempt or delay and receive the response, so that
 `Store` and `AsyncStore` behave the same.
+
+A client cannot tell a dead member from a slow one. So it resends a small request early, but keeps the overdue
+attempt open, and falls back on its response.
 """
 
 from __future__ import annotations
 
 import json
 import logging
+import math
 import random
-from collections.abc import Generator, Mapping
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Generator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -21,7 +27,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
 
 from taskstore import clock
-from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, error_for
+from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, UnavailableError, error_for
 from taskstore.protocol.wire import new_id
 from taskstore.task import FINISHED
 
@@ -41,10 +47,14 @@ SUCCESSFUL = range(200, 300)
 NOT_SERVING = frozenset({HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE})
 ATTEMPT_SECONDS = 5.0
 """Timeout of one attempt before failing over. Capped at half of the deadline."""
-FIRST_ATTEMPT_SECONDS = 2.0
-"""The same for the first attempt at a small write. By then a frozen leader has a successor."""
+SHORT_ATTEMPT_SECONDS = 2.0
+"""When a small request is resent. By then a frozen leader has a successor."""
+SLOW_STORE_SECONDS = 60.0
+"""How long there are no short attempts after a late response."""
+MOVE_INTERVAL_SECONDS = 5.0
+"""Minimum interval between moves away from an unhealthy member, since all may be unhealthy."""
 SMALL_REQUEST_BYTES = 64 << 10
-SINGLE_WRITES = (
+SMALL_POSTS = (
     "/tasks",
     ":batch",
     ":claim",
@@ -54,8 +64,10 @@ SINGLE_WRITES = (
     ":release",
     ":settle",
     ":write",
+    "/records:get",
 )
-"""The calls that need only one commit. Bulk actions and searches can take seconds."""
+"""The calls that need only one commit or lookup. Bulk actions and searches can take seconds."""
+TASK_PATH = re.compile(r"/v1/namespaces/[^/]+/tasks/[^/]+")
 REQUEST_BYTES_MAX = 8 << 20
 """The store closes the connection without a response if a request is larger."""
 BACKOFF_SECONDS_MIN = 0.02
@@ -84,6 +96,8 @@ class Request(NamedTuple):
     """Whether an earlier request with the same change may have taken effect."""
     is_fast_path: bool = False
     """Whether it gets only one attempt."""
+    on_overdue: Callable[[], None] | None = None
+    """Called before it waits for a late response."""
 
     @property
     def lane(self) -> Lane:
@@ -96,13 +110,13 @@ class Request(NamedTuple):
             return CLAIMS
         return TRANSACTIONS if self.path.endswith(":write") else READS
 
-    def attempt_seconds(self, content: bytes | None, *, is_first: bool) -> float:
-        """Return the timeout of an attempt, without its long-poll time."""
-        is_small = content is not None and len(content) < SMALL_REQUEST_BYTES
-        is_quick = (
-            is_first and is_small and not (self.wait or self.in_doubt) and self.path.endswith(SINGLE_WRITES)
-        )
-        return FIRST_ATTEMPT_SECONDS if is_quick else ATTEMPT_SECONDS
+    def is_small(self, content: bytes | None) -> bool:
+        """Return whether it is a small write or a single read, which a healthy store serves at once."""
+        if self.wait:
+            return False
+        if content is None:
+            return self.method == "GET" and TASK_PATH.fullmatch(self.path) is not None
+        return len(content) < SMALL_REQUEST_BYTES and self.path.endswith(SMALL_POSTS)
 
     def encode(self, wait: float, *, is_shortened: bool = False) -> tuple[str, bytes | None]:
         """Return the path and body. A retry long-polls only for the remaining time."""
@@ -137,6 +151,8 @@ class Attempt(NamedTuple):
     """Inactivity timeout in seconds."""
     end: float
     """Deadline on the monotonic clock."""
+    overdue_end: float = 0.0
+    """If it times out before this time, it stays open until then, as an `Overdue`."""
 
     @property
     def url(self) -> str:
@@ -176,11 +192,42 @@ class NoResponse:
     text: str
 
 
-Flow: TypeAlias = Generator["SlotRequest | Attempt | Call | float", Any, T]
+class Overdue(ABC):
+    """An attempt that has timed out, but is still open."""
+
+    @abstractmethod
+    def poll(self) -> Response | None:
+        """Return the response, if it has arrived."""
+
+    @abstractmethod
+    def wait(self) -> Any:
+        """Wait for the response or the attempt's end. With asyncio, await the result."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Close the connection."""
+
+    def has_final_response(self) -> bool:
+        """Return whether it has a response that would not be retried."""
+        received = self.poll()
+        return received is not None and (
+            received.status in SUCCESSFUL
+            or RequestFailure.classify("", received).decision is RetryDecision.FINAL
+        )
+
+
+class Disconnect(NamedTuple):
+    """Closes the idle connections to a member, so that a Service can route new ones to another."""
+
+    member: str
+
+
+Flow: TypeAlias = Generator["SlotRequest | Attempt | Overdue | Disconnect | Call | float", Any, T]
 """An operation, which yields steps and receives their outcomes.
 
 - A `SlotRequest` receives the longest poll allowed, or None if it times out.
-- An `Attempt` follows each granted slot, and receives a `Response` or `NoResponse`.
+- An `Attempt` follows each granted slot, and receives a `Response`, `NoResponse` or `Overdue`.
+- An `Overdue` is waited for, and a `Disconnect` is carried out.
 - A `Call` waits for its batch.
 - A number is a delay in seconds.
 """
@@ -216,12 +263,13 @@ class RequestFailure:
         )
 
     @classmethod
-    def classify(cls, url: str, received: Response | NoResponse | None) -> RequestFailure:
+    def classify(cls, url: str, received: Response | NoResponse | Overdue | None) -> RequestFailure:
         """Classify an error response or a transport failure."""
         if not isinstance(received, Response):
-            no_response = received or NoResponse(TransportFailure.LOST, "no response")
-            error = error_for("UNREACHABLE", f"{url}: {no_response.text}")
-            return cls(error, RetryDecision.FAIL_OVER, no_response.kind is TransportFailure.LOST)
+            if not isinstance(received, NoResponse):
+                received = NoResponse(TransportFailure.LOST, "timed out waiting for a response")
+            error = error_for("UNREACHABLE", f"{url}: {received.text}")
+            return cls(error, RetryDecision.FAIL_OVER, received.kind is TransportFailure.LOST)
         reason, detail, facts = _parse_problem(received)
         seconds = received.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
@@ -282,14 +330,61 @@ class Retrier:
         # would deadlock the child.
         self._current = 0
         self._incarnation = 0
+        self._slow_until = -math.inf
+        self._next_move = -math.inf
+        # Behind one address, the second attempt can reach the same member.
+        self._short_attempts = 2 if len(urls) == 1 else 1
 
     def send(self, request: Request) -> Flow[Any]:
-        """Send a request and return the parsed JSON. A long poll is repeated if it had to be shortened."""
+        """Send a request and return the parsed JSON."""
+        return self._long_poll(request) if request.wait else self._call(request)
+
+    def _call(self, request: Request) -> Flow[Any]:
+        """Send a request that does not wait, and take its overdue attempts into account."""
+        overdue: list[Overdue] = []
+        try:
+            try:
+                response, _ = yield from self._retry(request, clock.monotonic(), 0.0, overdue)
+            except StoreError as error:
+                if not overdue:
+                    raise
+                response = yield from self._late_response(request, overdue, error)
+            for attempt in overdue:
+                # The overdue attempt may have created the task that its resend found.
+                if any(created.get("existed") for created in _created(response)):
+                    yield attempt
+                    _keep_new_tasks(response, attempt.poll())
+            return response
+        finally:
+            for attempt in overdue:
+                if attempt.has_final_response():
+                    self._slow_until = clock.monotonic() + SLOW_STORE_SECONDS
+                attempt.close()
+
+    def _late_response(self, request: Request, overdue: list[Overdue], error: StoreError) -> Flow[Any]:
+        """Return the JSON of an overdue attempt after the retries have ended with `error`, or else raise."""
+        is_inconclusive = isinstance(error, UnavailableError | OutcomeUnknownError)
+        if is_inconclusive:
+            if request.on_overdue:
+                request.on_overdue()
+            # Waiting for all of them keeps a resend from overtaking the next call.
+            for attempt in overdue:  # noqa: UP028
+                yield attempt
+        for received in filter(None, (attempt.poll() for attempt in reversed(overdue))):
+            if received.status in SUCCESSFUL:
+                return self._accept(request, received, in_doubt=True)
+            failure = RequestFailure.classify("", received)
+            if is_inconclusive and failure.is_conclusive:
+                error = failure.error
+        raise error
+
+    def _long_poll(self, request: Request) -> Flow[Any]:
+        """Send a long poll, and repeat it if it had to be shortened."""
         wait_end = clock.monotonic() + request.wait
         # The first poll does not queue, so that a wait for something that is ready returns at once.
         queue_end = 0.0
         while True:
-            response, is_cut_short = yield from self._retry(request, wait_end, queue_end)
+            response, is_cut_short = yield from self._retry(request, wait_end, queue_end, [])
             if not is_cut_short:
                 return response
             if _ends_wait(response):
@@ -306,7 +401,7 @@ class Retrier:
         end = clock.monotonic() + ATTEMPT_SECONDS
         url = self._urls[self._current]
         with suppress(StoreError, ValueError):
-            headers = {**self._headers(), **auth_header(self._token_file, url)}
+            headers = self._headers(url, in_doubt=False)
             attempt = Attempt(request.method, url, *request.encode(0), headers, ATTEMPT_SECONDS, end)
             if (yield SlotRequest(PROBES, end)) is not None:
                 received = yield attempt
@@ -314,15 +409,20 @@ class Retrier:
                     return json.loads(received.content)
         return None
 
-    def _retry(self, request: Request, wait_end: float, queue_end: float) -> Flow[tuple[Any, bool]]:
-        """Retry until success or the deadline. Return the JSON, and whether the poll was cut short."""
-        start = clock.monotonic()
-        seconds = min(self.seconds, request.seconds)
+    def _retry(
+        self, request: Request, wait_end: float, queue_end: float, overdue: list[Overdue]
+    ) -> Flow[tuple[Any, bool]]:
+        """Retry until success, the deadline, or a final response to one of the attempts added to `overdue`.
+
+        Return the JSON, and whether the poll was cut short.
+        """
+        start, seconds = clock.monotonic(), min(self.seconds, request.seconds)
         deadline = wait_end + seconds
         backoff: Backoff | None = None
         may_have_applied, has_warned, token_reloaded = request.in_doubt, False, False
-        tls_failures: set[str] = set()
+        tls_failures: tuple[str, ...] = ()
         last_error: StoreError | None = None
+        attempts = int(request.in_doubt)
         while True:
             poll_max = yield from _acquire_slot(request, wait_end, queue_end, deadline)
             if poll_max is None:
@@ -330,39 +430,42 @@ class Retrier:
                 raise _unknown_outcome(last_error) if may_have_applied else last_error
             member, now = self._current, clock.monotonic()
             wait = min(max(wait_end - now, 0.0), poll_max)
-            is_shortened = poll_max < wait_end - now
-            url = self._urls[member]
+            is_shortened, url = poll_max < wait_end - now, self._urls[member]
             path, content = request.encode(wait, is_shortened=is_shortened)
-            limit = min(request.attempt_seconds(content, is_first=last_error is None), seconds / 2)
-            timeout = min(max(deadline - now, 0.001), limit + wait)
-            try:
-                headers = {**self._headers(), **auth_header(self._token_file, url)}
-            except StoreError as error:
-                raise (_unknown_outcome(error) if may_have_applied else error) from None
-            attempt = Attempt(request.method, url, path, content, headers, timeout, deadline)
-            received: Response | NoResponse = yield attempt
+            limit, overdue_end = self._limits(request, content, attempts, now, deadline)
+            timeout = min(max(deadline - now, 0.001), min(limit, seconds / 2) + wait)
+            headers = self._headers(url, in_doubt=may_have_applied)
+            received = yield Attempt(
+                request.method, url, path, content, headers, timeout, deadline, overdue_end
+            )
             if isinstance(received, Response) and received.status in SUCCESSFUL:
-                # Only a success counts: an incarnation that never serves must not fence off one that does.
-                self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
                 # The store rejects a transaction early if waiting cannot help.
                 is_early = request.lane is TRANSACTIONS and clock.monotonic() - now < wait / 2
-                return _decode(request, received, in_doubt=may_have_applied), is_shortened and not is_early
-            if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
-                tls_failures.add(url)
+                response = self._accept(request, received, in_doubt=may_have_applied)
+                if response.get("member_unhealthy"):
+                    yield from self._leave(member)
+                return response, is_shortened and not is_early
+            if isinstance(received, Overdue):
+                overdue.append(received)
+            elif isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
+                tls_failures += (url,)
             failure = RequestFailure.classify(url, received)
-            last_error = failure.error
+            last_error, attempts = failure.error, attempts + 1
             if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
                 # The token file may have been rotated since it was read.
                 token_reloaded = True
                 continue
             may_have_applied |= request.mutates and failure.may_have_applied
-            # A concurrent request may have failed over already.
-            if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
-                self._current = (member + 1) % len(self._urls)
+            if failure.decision is RetryDecision.FAIL_OVER:
+                self._fail_over(member)
             backoff = backoff or Backoff(len(self._urls))
             pause = backoff.after(failure, len(content or b""))
             now = clock.monotonic()
-            is_final = failure.decision is RetryDecision.FINAL or tls_failures.issuperset(self._urls)
+            is_final = (
+                failure.decision is RetryDecision.FINAL
+                or set(tls_failures).issuperset(self._urls)
+                or any(attempt.has_final_response() for attempt in overdue)
+            )
             if is_final or request.is_fast_path or now + pause >= deadline:
                 is_unknown = may_have_applied and not failure.is_conclusive
                 raise _unknown_outcome(failure.error) if is_unknown else failure.error
@@ -371,7 +474,37 @@ class Retrier:
                 has_warned = True
             yield pause
 
-    def _headers(self) -> dict[str, str]:
+    def _limits(
+        self, request: Request, content: bytes | None, attempts: int, now: float, deadline: float
+    ) -> tuple[float, float]:
+        """Return the timeout of the next attempt without its long-poll time, and its `overdue_end`."""
+        if not request.is_small(content):
+            return ATTEMPT_SECONDS, 0.0
+        is_short = attempts < self._short_attempts and now >= self._slow_until
+        # The calls of a batch have later deadlines than the batch.
+        overdue_end = min(now + ATTEMPT_SECONDS, math.inf if request.is_fast_path else deadline)
+        return SHORT_ATTEMPT_SECONDS if is_short else ATTEMPT_SECONDS, overdue_end
+
+    def _accept(self, request: Request, received: Response, *, in_doubt: bool) -> Any:
+        """Return the JSON of a successful response."""
+        # Only a success counts: an incarnation that never serves must not fence off one that does.
+        self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
+        return _decode(request, received, in_doubt=in_doubt)
+
+    def _fail_over(self, member: int) -> None:
+        """Move to the next member, unless a concurrent request already has."""
+        if self._current == member:
+            self._current = (member + 1) % len(self._urls)
+
+    def _leave(self, member: int) -> Flow[None]:
+        """Move away from a member that a follower read has found unhealthy."""
+        now = clock.monotonic()
+        if now >= self._next_move:
+            self._next_move = now + MOVE_INTERVAL_SECONDS
+            self._fail_over(member)
+            yield Disconnect(self._urls[member])
+
+    def _headers(self, url: str, *, in_doubt: bool) -> dict[str, str]:
         """Return the request headers.
 
         The incarnation (the cluster's epoch) makes a member from an earlier one reject the request instead of
@@ -381,7 +514,10 @@ class Retrier:
         headers = {"content-type": "application/json", "prefer": "handling=strict"}
         if self._incarnation:
             headers[INCARNATION_HEADER] = str(self._incarnation)
-        return headers
+        try:
+            return {**headers, **auth_header(self._token_file, url)}
+        except StoreError as error:
+            raise (_unknown_outcome(error) if in_doubt else error) from None
 
 
 def _decode(request: Request, received: Response, *, in_doubt: bool) -> object:
@@ -393,6 +529,19 @@ def _decode(request: Request, received: Response, *, in_doubt: bool) -> object:
                 unknown = _unknown_outcome(error_for(error["reason"], error["message"]))
                 error.update(reason=unknown.reason, message=unknown.detail)
     return response
+
+
+def _created(response: Any) -> list[Any]:
+    """Return a response's `CreateResponse` for each task. Other calls have none with `existed`."""
+    return [item.get("created", {}) for item in response["results"]] if "results" in response else [response]
+
+
+def _keep_new_tasks(response: Any, late: Response | None) -> None:
+    """Report a task as new if the late response to the same request does."""
+    if late and late.status in SUCCESSFUL:
+        for created, first in zip(_created(response), _created(json.loads(late.content)), strict=True):
+            if first and not first["existed"]:
+                created.update(first)
 
 
 def _ends_wait(response: Mapping[str, object]) -> bool:
