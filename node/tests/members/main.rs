@@ -44,6 +44,7 @@ mod search_proxy;
 mod shipping;
 mod small_disk;
 mod sqs_access;
+mod stalled_disk;
 mod standby;
 mod stop;
 mod streams;
