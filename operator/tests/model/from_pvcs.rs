@@ -148,7 +148,8 @@ fn recovery_waits_while_the_store_is_ambiguous() {
     world.run();
     let waits = world.waits().join("; ");
     assert!(
-        waits.contains("not in spec.recovery.fromClaims (demo-1-3)"),
+        waits.contains("not in spec.recovery.fromClaims (demo-1-3)")
+            && waits.contains("are empty after a restore without volume data"),
         "{waits}"
     );
 
