@@ -1,6 +1,7 @@
 //! `taskstore completions`: generates shell completion scripts.
 
-use clap::{Command, CommandFactory};
+use clap::builder::Resettable::Reset;
+use clap::{Arg, Command, CommandFactory};
 use clap_complete::{Shell, generate};
 
 use super::Cli;
@@ -14,8 +15,16 @@ pub fn script(shell: Shell) -> Vec<u8> {
 
 /// clap_complete would offer hidden flags, and a `Command` cannot remove an argument.
 fn without_hidden_flags(command: &Command) -> Command {
+    let visible = command.get_arguments().filter(|arg| !arg.is_hide_set());
     Command::new(command.get_name().to_owned())
         .about(command.get_about().cloned().unwrap_or_default())
-        .args(command.get_arguments().filter(|arg| !arg.is_hide_set()))
+        .args(visible.cloned().map(without_relations))
         .subcommands(command.get_subcommands().map(without_hidden_flags))
+}
+
+/// They may name a hidden flag or a group, which clap then misses.
+fn without_relations(arg: Arg) -> Arg {
+    arg.requires(Reset)
+        .conflicts_with(Reset)
+        .required_unless_present(Reset)
 }
