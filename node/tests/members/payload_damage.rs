@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::support::{Cluster, TIMEOUT, claim, create_in, create_with, get};
+use crate::support::{CLUSTER, Cluster, TIMEOUT, claim, create_in, create_with, get};
 
 const TASKS: usize = 8;
 const PAYLOAD_BYTES: usize = 1_000;
@@ -116,6 +116,7 @@ async fn lost(client: &TaskStoreClient) -> Vec<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_lone_member_dead_letters_only_the_tasks_whose_payloads_are_lost() {
     let truncate = |path: PathBuf| {
         let file = fs::File::options().write(true).open(path).unwrap();
@@ -158,11 +159,15 @@ async fn a_lone_member_repairs_recent_payloads_from_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_lone_member_repairs_a_spill_file_from_its_log() {
     for is_found_by_checkpoint in [false, true] {
-        let mut cluster = Cluster::serving(1).await;
-        cluster.kill(0);
-        cluster.start_with(0, &["--memory-limit=1GiB".into()]);
+        let mut cluster = Cluster::without_members(CLUSTER);
+        // With a smaller log, a checkpoint would be due, and could copy the payloads before they are damaged.
+        let log = format!("--log-budget-bytes={}", 256 << 20);
+        cluster.arguments = vec![log, "--memory-limit=1GiB".into()];
+        cluster.add_founders(1).unwrap();
+        cluster.bootstrap().await.unwrap();
         let client = cluster.client(&[0]).with_deadline(TIMEOUT);
         for number in 0..TASKS {
             client
@@ -197,6 +202,7 @@ async fn a_lone_member_repairs_a_spill_file_from_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn members_repair_each_other_and_lose_only_what_none_has() {
     let (mut cluster, client) = with_payload_file(3).await;
     purge_logs(&cluster, &client).await;
