@@ -2,7 +2,6 @@
 
 mod buckets;
 
-use std::fs::canonicalize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,7 +106,7 @@ impl Upgrade {
         step(cluster, &mut work).await;
         for index in 0..3 {
             cluster.snapshot(index).await.unwrap();
-            catch_up(cluster, &work, cluster.make_leader(index)).await;
+            cluster.make_leader(index).await;
             advance(cluster, &mut work, 30).await;
             self.hashes.compare(cluster).await.unwrap();
             // A leader serves reads from its own files.
@@ -139,7 +138,7 @@ impl Upgrade {
                 tokio::join!(advance(cluster, work, LONG_OUTAGE_TASKS), fill_log(cluster));
             }
             cluster.start_binary(index, binary);
-            catch_up(cluster, work, cluster.until_ready(index)).await;
+            cluster.until_ready(index).await;
         })
         .await;
     }
@@ -200,24 +199,6 @@ async fn fill_log(cluster: &Cluster) {
     for _ in 0..LOG_BUDGET_BYTES_MIN / put.value.len() as u64 {
         let write = records.write().effect(v1::effect::Effect::Put(put.clone()));
         write.send().await.unwrap();
-    }
-}
-
-/// Waits for a member under load. A leader of an earlier release can leave it behind for as long as the load lasts, so
-/// only under such a leader do the producers pause after a while.
-async fn catch_up(cluster: &Cluster, work: &Work, caught_up: impl Future) {
-    let mut caught_up = std::pin::pin!(caught_up);
-    while timeout(Duration::from_secs(5), &mut caught_up)
-        .await
-        .is_err()
-    {
-        let leader = cluster.process(cluster.leader().await).unwrap().pid();
-        if canonicalize(format!("/proc/{leader}/exe")).unwrap() != canonicalize(TASKSTORE).unwrap()
-        {
-            let _paused = work.pause().await;
-            caught_up.await;
-            return;
-        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use taskstore_api::v1;
-use tokio::sync::{RwLock, RwLockWriteGuard, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::ledger::{Call, Ledger};
@@ -42,7 +42,6 @@ pub struct Pace {
 pub struct Work {
     pub ledger: Arc<Ledger>,
     stopping: watch::Sender<bool>,
-    gate: Arc<RwLock<()>>,
     tasks: JoinSet<Result<()>>,
 }
 
@@ -56,11 +55,10 @@ impl Work {
     ) -> Work {
         let ledger = Arc::new(Ledger::new(producers.len()));
         let stopping = watch::Sender::new(false);
-        let gate: Arc<RwLock<()>> = Arc::default();
         let mut tasks = JoinSet::new();
         for queue in producers {
             let (job, ledger, stopping) = (job.clone(), ledger.clone(), stopping.subscribe());
-            tasks.spawn(produce(job, pace, queue, ledger, stopping, gate.clone()));
+            tasks.spawn(produce(job, pace, queue, ledger, stopping));
         }
         for (number, queue) in workers.into_iter().enumerate() {
             let name = format!("worker-{}", number + 1);
@@ -69,7 +67,6 @@ impl Work {
         Work {
             ledger,
             stopping,
-            gate,
             tasks,
         }
     }
@@ -93,11 +90,6 @@ impl Work {
         }
     }
 
-    /// Pauses the producers until the result is dropped.
-    pub async fn pause(&self) -> RwLockWriteGuard<'_, ()> {
-        self.gate.write().await
-    }
-
     /// Stops the producers and waits until the workers have drained the queue.
     pub async fn finish(&mut self) -> Result<()> {
         self.stopping.send_replace(true);
@@ -116,7 +108,6 @@ async fn produce(
     queue: Queue,
     ledger: Arc<Ledger>,
     mut stopping: watch::Receiver<bool>,
-    gate: Arc<RwLock<()>>,
 ) -> Result<()> {
     let mut progress = ledger.progress.subscribe();
     while !*stopping.borrow() {
@@ -127,7 +118,6 @@ async fn produce(
         let below_backlog =
             progress.wait_for(|now| now.created < now.completed.saturating_add(pace.backlog));
         drop(below_backlog.await?);
-        drop(gate.read().await);
         let ids = tasks.iter().map(|task| task.id.clone()).collect();
         let began = Instant::now();
         while let Err(error) = queue.create(tasks.clone()).await {
