@@ -75,8 +75,7 @@ impl Budget {
         let log = self.shared.lock();
         let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
         drop(log);
-        let next = worst_case_bytes(waiting + bytes) + OTHER_FRAMES_BYTES;
-        let has_room = used + next <= self.geometry.usable_bytes();
+        let has_room = fits(self.geometry, used, waiting + bytes);
         if !has_room {
             tracing::trace!(target: crate::LOG_FULL, used, bytes);
         }
@@ -173,6 +172,10 @@ impl LeakyBucket {
     }
 }
 
+fn fits(geometry: Geometry, used_bytes: u64, bytes: usize) -> bool {
+    used_bytes + worst_case_bytes(bytes) + OTHER_FRAMES_BYTES <= geometry.usable_bytes()
+}
+
 /// Worst-case disk space for entries of this size: an entry that does not fit in the current segment wastes the rest of
 /// it.
 fn worst_case_bytes(bytes: usize) -> u64 {
@@ -182,6 +185,22 @@ fn worst_case_bytes(bytes: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use limits::{APPEND_BYTES_MAX, ENTRY_BYTES_MAX, LOG_BUDGET_BYTES_MIN, LOG_HIGH_WATER_PERCENT};
+
+    /// Only a log above the high-water mark is sure to be purged. A follower that rejected an append below it would
+    /// wait for ever.
+    #[test]
+    fn a_log_below_the_high_water_mark_takes_the_largest_append() {
+        let takes_it = |budget_bytes| {
+            let geometry = Geometry::for_budget(budget_bytes);
+            let used_bytes = geometry.usable_bytes() * LOG_HIGH_WATER_PERCENT / 100;
+            fits(geometry, used_bytes, ENTRY_BYTES_MAX + APPEND_BYTES_MAX)
+        };
+        for budget_bytes in (LOG_BUDGET_BYTES_MIN..=2 << 30).step_by(1 << 20) {
+            assert!(takes_it(budget_bytes), "{budget_bytes}");
+        }
+        assert!(!takes_it(LOG_BUDGET_BYTES_MIN / 2));
+    }
 
     #[test]
     fn waits_follow_the_rate_and_a_new_rate_applies_at_once() {

@@ -16,8 +16,8 @@ use tonic::{Code, Status};
 use super::{TASKSTORE, TIMEOUT};
 
 pub const CLUSTER: &str = "6b6cbf1e-6f58-4a3c-9d0c-0d4f3c1c2d11";
-/// Far below what the flag allows, so that a few hundred tasks reuse every segment. A follower that lags by about
-/// 100 KiB has no space for the next append, and waits until later writes force a snapshot.
+/// Far below what the flag allows, so that a few hundred tasks reuse every segment. Unlike in a supported log, an append of
+/// 100 KiB may not fit below the high-water mark, and then waits until later writes force a snapshot.
 const SMALL_LOG: Geometry = Geometry {
     segment_bytes: 64 << 10,
     segments: 8,
