@@ -8,6 +8,7 @@ use std::time::Instant;
 use tokio::sync::watch;
 
 use super::call::{Call, Effect, Event, Outcome, Seen, Write};
+use super::export::export;
 use super::search::{is_linearizable, shortest};
 use crate::support::TIMEOUT;
 
@@ -99,6 +100,7 @@ impl History {
     pub fn check(&self) -> String {
         let records = self.records();
         for (key, record) in records.iter() {
+            export(&record.calls);
             record
                 .check()
                 .unwrap_or_else(|wrong| panic!("record {key}: {wrong}"));

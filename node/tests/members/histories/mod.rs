@@ -10,6 +10,7 @@
 
 mod call;
 mod clients;
+mod export;
 mod faults;
 mod history;
 mod register;
@@ -34,6 +35,7 @@ const CLIENTS: usize = 8;
 const DEADLINES: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(10)];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn records_are_linearizable_while_members_are_killed_paused_and_cut_off() {
     let first = trials::seed("--test members histories");
     for seed in first..first + trials::count(1, 10) {

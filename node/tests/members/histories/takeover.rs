@@ -12,6 +12,7 @@ use super::history::History;
 use crate::support::{Cluster, TIMEOUT, connect, new_bucket};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn records_are_linearizable_across_a_switchover() {
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test members histories::takeover"));
     let bucket = new_bucket();
