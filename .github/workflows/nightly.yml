@@ -30,4 +30,4 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: cargo sim --minutes 120
+      - run: cargo xtask sim --minutes 120

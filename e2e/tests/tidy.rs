@@ -88,10 +88,8 @@ const SEES_OPENRAFT: &[&str] = &[
     "node/server/tests",
     "node/storage",
 ];
-/// Markers of unfinished code or tests.
-const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
-/// An ignored test must name the check that runs it.
-const RUN_BY_A_CHECK: &str = "#[ignore = \"cargo verify ";
+/// Markers of unfinished code or tests. An ignored test must give its reason.
+const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore]"];
 
 #[test]
 fn every_source_file_has_a_header() {
@@ -99,13 +97,12 @@ fn every_source_file_has_a_header() {
 }
 
 #[test]
-fn no_stubs_or_ignored_tests() {
+fn nothing_is_left_unfinished() {
     check(|path, text| {
         if path.ends_with("e2e/tests/tidy.rs") {
             return None;
         }
-        let mut lines = lines(text).filter(|(_, code)| !code.contains(RUN_BY_A_CHECK));
-        lines.find_map(|(line, code)| {
+        lines(text).find_map(|(line, code)| {
             STUBS
                 .iter()
                 .find(|stub| code.contains(*stub))

@@ -183,6 +183,7 @@ impl Ca {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
     let (own, first, second) = (Ca::new(), Ca::new(), Ca::new());
     let dir = tempfile::tempdir().unwrap();

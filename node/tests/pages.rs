@@ -16,6 +16,7 @@ const READY: &str =
     "curl -s --retry 100 --retry-all-errors --retry-delay 1 -f localhost:7403/ready\n";
 
 #[test]
+#[ignore = "needs curl, jq and Python"]
 fn the_manuals_examples_work_against_a_dev_store() {
     let pages = pages();
     let mut runs = 0;

@@ -2,9 +2,10 @@
 
 use crate::build::cargo::{Build, NODE, OPERATOR, cargo, target_dir, workspace};
 use crate::build::{baseline, tasks, tools};
+use crate::checks::nextest::Suite;
 use crate::checks::{
     cgroup_v2, compat, conformance, examples, go, memory, nextest, operator, outbox, packages,
-    platforms, python, sim, soak, typescript, ui,
+    platforms, porcupine, python, sim, soak, typescript, ui,
 };
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
@@ -93,7 +94,7 @@ pub fn checks() -> Vec<Check> {
             "fmt" [] "formatting of Rust and Go" => |_| fmt();
             "imports" [Docs] "import rules and file conventions" => |_| only("tidy");
             "generated" [Docs] "generated files are up to date" => |_| only("generated");
-            "test" [Docs] "the Rust tests that need no cluster" => test;
+            "test" [Docs] "`cargo test`, the slow tests, and those of the harness" => test;
             "python" [Docs] "the Python package: lints, types, tests and docs" => |coverage| python::check(Coverage::seed(coverage));
             "outbox" [Docs] "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
             "go" [Docs] "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
@@ -104,6 +105,7 @@ pub fn checks() -> Vec<Check> {
             "packages" [Docs] "a first task from the wheels and npm packages, without Rust, and the test fixtures" => |_| packages::check();
             "azure" [] "backups against the Azure Storage emulator" => |_| azure();
             "upgrade" [Time] "rolling updates under load, from each supported version" => |_| upgrade();
+            "porcupine" [Time] "Porcupine finds the histories of real members under faults linearizable" => |_| porcupine::check();
             "manuals" [Time, Docs] "the examples of each supported version's manual still work" => |_| compat::check_manuals();
             "ipv6" [] "three members on the IPv6 loopback address" => |_| ipv6();
             "soak" [] "one minute of the soak test; with --all, planted failures too" => soak;
@@ -147,7 +149,7 @@ async fn workflow() -> Result<()> {
 
 async fn fmt() -> Result<()> {
     succeeded(&mut cargo(&["fmt", "--all", "--check"])).await?;
-    let mut gofmt = program("gofmt", ["-l", "e2e/kubernetes", "e2e/ecosystem"]);
+    let mut gofmt = program("gofmt", ["-l", "e2e"]);
     let unformatted = output(gofmt.current_dir(workspace())).await?;
     if !unformatted.trim().is_empty() {
         bail!("gofmt would change:\n{unformatted}");
@@ -170,13 +172,12 @@ async fn only(name: &str) -> Result<()> {
 }
 
 async fn test(coverage: Coverage) -> Result<()> {
-    let tests = match &coverage {
-        Coverage::All => nextest::tests(&[]).await?,
-        Coverage::Sample(seed) => nextest::sample(seed).await?,
-    };
-    let tested = randomized(tests, coverage).await;
+    crate::host::ensure_packages(&[("curl", "curl"), ("jq", "jq")]).await?;
+    let fast = randomized(nextest::tests(&[]).await?, coverage.clone()).await;
+    let slow = nextest::slow(coverage.clone().seed().as_deref()).await?;
+    let slow = randomized(slow, coverage).await;
     let mut docs = cargo(&["test", "--workspace", "--doc", "--no-fail-fast"]);
-    tested.and(succeeded(&mut docs).await)
+    fast.and(slow).and(succeeded(&mut docs).await)
 }
 
 async fn outbox(coverage: Coverage) -> Result<()> {
@@ -209,18 +210,17 @@ async fn fuzz() -> Result<()> {
 async fn work() -> Result<()> {
     examples::check_manifest("docs/work.md", "shop.yaml")?;
     crate::host::ensure_packages(&[("php-cli", "php"), ("default-jdk-headless", "javac")]).await?;
-    succeeded(&mut nextest::ignored("work", "all()").await?).await
+    succeeded(&mut nextest::ignored(Suite::Work).await?).await
 }
 
 async fn azure() -> Result<()> {
     let emulator = tools::azurite().await?;
-    let mut test = nextest::ignored("members", "test(/^azure::/)").await?;
+    let mut test = nextest::ignored(Suite::Azure).await?;
     succeeded(test.env("TASKSTORE_AZURITE", emulator)).await
 }
 
 async fn upgrade() -> Result<()> {
-    let filter = "test(/^upgrade::/) | test(/::before_upgrade::/)";
-    let mut test = nextest::ignored("members", filter).await?;
+    let mut test = nextest::ignored(Suite::Upgrade).await?;
     for baseline in baseline::ALL {
         test.env(baseline.variable, baseline.binary().await?);
     }
@@ -231,7 +231,7 @@ async fn ipv6() -> Result<()> {
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         bail!(Skipped("this machine has no IPv6 loopback address"));
     }
-    succeeded(&mut nextest::ignored("members", "test(/^ipv6::/)").await?).await
+    succeeded(&mut nextest::ignored(Suite::Ipv6).await?).await
 }
 
 async fn release() -> Result<()> {
@@ -244,7 +244,7 @@ async fn charts() -> Result<()> {
     charts::check().await?;
     // The version that Argo CD embeds.
     crate::host::ensure_packages(&[("lua5.1", "lua5.1")]).await?;
-    succeeded(&mut nextest::ignored("model", "test(/^gitops::/)").await?).await
+    succeeded(&mut nextest::ignored(Suite::Charts).await?).await
 }
 
 /// Release images take many minutes to build, so only `--all` checks them.

@@ -2,6 +2,7 @@
 
 use crate::build::baseline;
 use crate::build::cargo::cargo;
+use crate::checks::nextest;
 use crate::host::ensure_packages;
 use crate::process::{output, program, succeeded};
 use crate::progress::step;
@@ -9,13 +10,12 @@ use crate::skips::Skipped;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
-use tokio::process::Command;
 
 const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
 const CARGO_TEST: &[&str] = &["test", "--workspace", "--test", "members"];
 const SAMPLE_TESTS: usize = 1;
-/// Parts of the names of the tests that take over a minute on two cores, or need another build. No sample has them.
-const SLOW: &[&str] = &["with_faults", "upgrade::"];
+/// Parts of the names that no sample has: these take over a minute, need another build, or run without a limit.
+const NOT_SAMPLED: &[&str] = &["with_faults", "upgrade::", "quotas::"];
 
 /// Runs the sample of tests that `seed` chooses, or all of them without one.
 pub async fn check(seed: Option<String>) -> Result<()> {
@@ -26,15 +26,14 @@ pub async fn check(seed: Option<String>) -> Result<()> {
         bail!(Skipped("this machine has no loop devices"));
     }
     ensure_packages(PACKAGES).await?;
-    let mut test = ignored_tests();
+    let mut test = nextest::ignored(nextest::Suite::Memory).await?;
     // Each test needs up to 1.5 GiB of memory and 8 GiB of disk.
-    test.args(["--test-threads=1", "--show-output"]);
+    test.args(["--test-threads=1", "--success-output=final"]);
     match seed {
-        Some(seed) => test.arg("--exact").args(sample(&seed).await?),
+        Some(seed) => test.args(sample(&seed).await?),
         None => {
             let earlier = baseline::LEVEL_6.binary().await?;
-            test.arg("memory::")
-                .env(baseline::LEVEL_6.variable, earlier)
+            test.env(baseline::LEVEL_6.variable, earlier)
         }
     };
     succeeded(&mut test).await
@@ -59,16 +58,10 @@ fn executable(messages: &str) -> Option<PathBuf> {
     artifact["executable"].as_str().map(PathBuf::from)
 }
 
-fn ignored_tests() -> Command {
-    let mut test = cargo(CARGO_TEST);
-    test.args(["--", "--ignored"]);
-    test
-}
-
 async fn sample(seed: &str) -> Result<Vec<String>> {
-    let list = output(ignored_tests().args(["--list", "memory::"])).await?;
+    let list = output(cargo(CARGO_TEST).args(["--", "--ignored", "--list", "memory::"])).await?;
     let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
-    let fast = names.filter(|name| !SLOW.iter().any(|slow| name.contains(slow)));
+    let fast = names.filter(|name| !NOT_SAMPLED.iter().any(|part| name.contains(part)));
     let mut names: Vec<String> = fast.map(String::from).collect();
     ensure!(names.len() >= SAMPLE_TESTS, "too few tests in:\n{list}");
     crate::sample::shuffle(&mut names, seed);

@@ -14,6 +14,7 @@ mod outbox;
 mod packages;
 mod passed;
 mod platforms;
+mod porcupine;
 mod python;
 mod sim;
 mod soak;

@@ -6,7 +6,7 @@ use crate::process::search_path;
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
-/// Filtersets for the tests that take longest. A sample has a third of these, and all other tests.
+/// Filtersets for the tests that take longest. A sample has a third of these.
 const LONG_TESTS: &[&str] = &[
     "binary(members) & test(/^standby::dev_stores::/)",
     "binary(members) & test(/^standby::failover::/)",
@@ -31,12 +31,56 @@ const LONG_TESTS: &[&str] = &[
     "package(taskstore-state) & test(/^tests::(model::split|capacity::(charges|floods))::/)",
 ];
 
-/// The command for the sample of the workspace's tests that `seed` chooses.
-pub async fn sample(seed: &str) -> Result<Command> {
-    let mut long = LONG_TESTS.to_vec();
-    crate::sample::shuffle(&mut long, seed);
-    let left_out = long[long.len() / 3..].join(" | ");
-    tests(&["--filterset", &format!("not ({left_out})")]).await
+macro_rules! suites {
+    ($($suite:ident => $filterset:literal,)*) => {
+        /// The ignored tests that need more than the `test` check provides. That check runs all others, so no test can
+        /// be left out. A suite that no check runs is dead code.
+        #[derive(Clone, Copy, Debug)]
+        pub enum Suite {
+            $($suite),*
+        }
+
+        impl Suite {
+            const ANY: &str = concat!("none()", $(" | (", $filterset, ")"),*);
+
+            fn filterset(self) -> &'static str {
+                match self {
+                    $(Self::$suite => $filterset),*
+                }
+            }
+        }
+    };
+}
+
+suites! {
+    Arm64 => "binary(members) & test(arm64)",
+    Azure => "binary(members) & test(/^azure::/)",
+    Charts => "binary(model) & test(/^gitops::/)",
+    Ipv6 => "binary(members) & test(/^ipv6::/)",
+    Memory => "binary(members) & test(/^memory::/) & not test(/^memory::quotas::/)",
+    Outbox => "binary(postgres)",
+    Soak => "binary(planted)",
+    Upgrade => "binary(members) & test(/^upgrade::|::before_upgrade::/)",
+    Work => "binary(work) & test(/^apps::/)",
+}
+
+/// The command for the ignored tests that belong to no suite. A seed selects a sample of the longest ones.
+pub async fn slow(seed: Option<&str>) -> Result<Command> {
+    let mut left_out = vec![Suite::ANY];
+    if let Some(seed) = seed {
+        let mut long = LONG_TESTS.to_vec();
+        crate::sample::shuffle(&mut long, seed);
+        left_out.extend(&long[long.len() / 3..]);
+    }
+    only_ignored(&format!("not ({})", left_out.join(" | "))).await
+}
+
+pub async fn ignored(suite: Suite) -> Result<Command> {
+    only_ignored(suite.filterset()).await
+}
+
+async fn only_ignored(filterset: &str) -> Result<Command> {
+    tests(&["--run-ignored=only", "--filterset", filterset]).await
 }
 
 /// The command for the workspace's tests that these arguments select.
@@ -53,16 +97,4 @@ pub async fn tests(arguments: &[&str]) -> Result<Command> {
         .args(arguments)
         .env("PATH", std::env::join_paths(path)?);
     Ok(command)
-}
-
-/// The command for the ignored tests of one test binary that a filterset selects.
-pub async fn ignored(binary: &str, filterset: &str) -> Result<Command> {
-    tests(&[
-        "--test",
-        binary,
-        "--run-ignored=only",
-        "--filterset",
-        filterset,
-    ])
-    .await
 }

@@ -12,7 +12,7 @@ const PAGE: &str = "docs/outbox.md";
 pub async fn tests() -> Result<Command> {
     examples::check_manifest(PAGE, "relay.yaml")?;
 
-    let mut test = nextest::ignored("postgres", "all()").await?;
+    let mut test = nextest::ignored(nextest::Suite::Outbox).await?;
     test.env("TASKSTORE_POSTGRES", tools::postgres().await?)
         .env(
             "TASKSTORE_OUTBOX_LIBRARIES",

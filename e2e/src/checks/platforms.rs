@@ -19,7 +19,7 @@ const ARM64_TARGET: &str = "aarch64-unknown-linux-gnu";
 const ZIG: [&str; 2] = ["cargo-zigbuild==0.22.3", "ziglang==0.15.2"];
 /// The tests that run `taskstore dev` and the CLI. Two of `taskstore lock` need a subreaper, which macOS lacks.
 const DEV_TESTS: &str = "test(/^(command_line|data_directories|lock_command|task_command)::/) \
-                         - test(/survives_sigterm|whose_guard_is_killed/)";
+                         - test(/survives_sigterm|whose_guard_is_killed|arm64|before_upgrade/)";
 const NEEDS_THREAD_PRIORITY: &str = "only_the_background_thread_has_a_lower_priority";
 
 /// Linking would need Apple's SDK.
@@ -40,7 +40,8 @@ pub async fn macos() -> Result<()> {
         "(package(taskstore-storage) - test({NEEDS_THREAD_PRIORITY})) | (binary(members) & ({DEV_TESTS}))"
     );
     let portable = "--config=build.rustflags=['--cfg=portable']";
-    succeeded(&mut nextest::tests(&[portable, "--filterset", &filter]).await?).await
+    let mut tests = nextest::tests(&[portable, "--run-ignored=all"]).await?;
+    succeeded(tests.args(["--filterset", &filter])).await
 }
 
 pub async fn arm64() -> Result<()> {
@@ -60,7 +61,7 @@ pub async fn arm64() -> Result<()> {
         .arg(flags)
         .arg(format!("--config=target.{ARM64_TARGET}.linker='{LINKER}'"));
     let binary = cross_compile(&mut build, ARM64_TARGET).await?.join(NODE);
-    let mut test = nextest::ignored("members", "test(arm64)").await?;
+    let mut test = nextest::ignored(nextest::Suite::Arm64).await?;
     succeeded(test.env("TASKSTORE_ARM64", binary)).await
 }
 

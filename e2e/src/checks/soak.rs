@@ -1,4 +1,4 @@
-//! The soak test as a check: one minute of it with the quick build, and the tests with planted failures.
+//! The soak test as a check: one minute of it with unoptimized members, and the tests with planted failures.
 
 use crate::build::cargo::{compile, workspace};
 use crate::checks::nextest;
@@ -36,5 +36,5 @@ pub async fn check(seed: Option<String>) -> Result<()> {
 }
 
 pub async fn planted_failures() -> Result<()> {
-    succeeded(&mut nextest::ignored("planted", "all()").await?).await
+    succeeded(&mut nextest::ignored(nextest::Suite::Soak).await?).await
 }

@@ -23,7 +23,7 @@ pub const CHECKSUMS: &str = "SHA256SUMS";
 /// How images are built and pushed.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct BuildOptions {
-    /// Use the quick profile, for tests. The binaries are larger and slower
+    /// Use the dev profile, for tests. The binaries are larger and slower
     #[arg(long)]
     pub quick: bool,
     /// Push over plain HTTP

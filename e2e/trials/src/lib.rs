@@ -18,7 +18,7 @@ pub fn seed(test: &str) -> u64 {
         ""
     };
     println!(
-        "To repeat: {all}{SEED}={} cargo test --workspace {test}",
+        "To repeat: {all}{SEED}={} cargo test {test} -- --include-ignored",
         seed << 1
     );
     seed

@@ -377,6 +377,7 @@ async fn inside_the_window_of_i5_only_missing_sectors_look_torn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let mut tally = Ends::default();

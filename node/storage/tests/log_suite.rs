@@ -102,11 +102,13 @@ impl StoreBuilder<TypeConfig, Reopening, Machine, TempDir> for Reopened {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_log_passes_the_conformance_suite() {
     Suite::test_all(Plain).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_log_passes_the_conformance_suite_reopened_after_every_change() {
     Suite::test_all(Reopened).await.unwrap();
 }

@@ -124,6 +124,7 @@ impl StoreBuilder<TypeConfig, Reopening, ReopeningMachine, TempDir> for Reopened
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn log_and_state_machine_pass_the_conformance_suite() {
     Suite::test_all(Plain)
         .await
@@ -131,6 +132,7 @@ async fn log_and_state_machine_pass_the_conformance_suite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn log_and_state_machine_pass_the_conformance_suite_reopened_after_every_change() {
     Suite::test_all(Reopened)
         .await

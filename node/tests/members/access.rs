@@ -196,6 +196,7 @@ async fn a_stream_continues_with_a_new_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     let mut cluster = Cluster::blank(1);
     let tokens = cluster.dir.path().join("tokens");

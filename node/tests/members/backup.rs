@@ -108,6 +108,7 @@ async fn a_follower_backs_up_under_load_and_the_backup_verifies_without_the_clus
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_restarted_member_backs_up_what_was_acknowledged_while_it_was_down() {
     let mut cluster = Cluster::serving(3).await;
     let follower = (cluster.leader().await + 1) % 3;
@@ -195,6 +196,7 @@ fn the_backup_commands_print_json_on_request_including_check() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn any_member_can_ship_the_log_and_continues_after_the_caller_disconnects() {
     let mut cluster = Cluster::serving(3).await;
     let bucket = new_bucket();
@@ -245,6 +247,7 @@ async fn any_member_can_ship_the_log_and_continues_after_the_caller_disconnects(
 
 /// The old disk belongs to the same incarnation, so only its log shows that the store was rolled back.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_store_whose_disk_was_rolled_back_stops_shipping() {
     let mut cluster = Cluster::serving(1).await;
     let bucket = new_bucket();

@@ -116,6 +116,7 @@ async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported() {
     let cluster = Cluster::serving(1).await;
     let bucket = new_bucket();

@@ -8,6 +8,7 @@ use taskstore_api::v1;
 use crate::support::{Cluster, TASKSTORE, claim, create};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_learner_is_caught_up_only_once_it_has_the_few_large_entries() {
     let mut cluster = Cluster::serving(1).await;
     let client = cluster.client(&[0]);
@@ -38,6 +39,7 @@ async fn a_learner_is_caught_up_only_once_it_has_the_few_large_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn creates_are_throttled_for_a_learner_whose_link_is_slower_than_the_writes() {
     let mut cluster = Cluster::with_small_logs(TASKSTORE, 1).await;
     let queue = Queue {

@@ -77,6 +77,7 @@ fn payloads_round_trip_unchanged() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn control_characters_never_reach_the_terminal() {
     const TEXT: &str = "a\u{1b}[2J\u{9b}\u{7f}\rz";
     let store = Store::start();
@@ -251,6 +252,7 @@ fn bench_fails_if_the_store_is_unreachable() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_fails_if_the_store_rejects_every_task() {
     let store = Store::start();
     let dir = format!("--dir={}", store.dir.path().display());

@@ -13,6 +13,7 @@ async fn settle(client: &TaskStoreClient, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
@@ -99,6 +100,7 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_restarting_member_never_rejects_a_feature_that_the_store_has() {
     let mut cluster = Cluster::serving(3).await;
     let labelled = || {

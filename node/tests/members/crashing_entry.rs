@@ -130,11 +130,13 @@ pub async fn recover_from(fault: &str, members: usize, command: &dyn Fn(usize) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_single_member_is_recovered_from_an_entry_that_panics() {
     recover_from("panic", 1, &|_| Command::new(FAULTY)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn three_members_are_recovered_from_an_entry_that_panics() {
     recover_from("panic", 3, &|_| Command::new(FAULTY)).await;
 }

@@ -118,6 +118,7 @@ fn mark(data: &Path) -> PathBuf {
 
 /// The files of a running store are copied one after the other, so the mark can be later than the log.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_copy_of_a_running_store_has_what_was_acknowledged_before() {
     let (store, dir) = (Store::start(), tempfile::tempdir().unwrap());
     let (data, copied) = (store.dir.path().join("data"), dir.path().join("data"));

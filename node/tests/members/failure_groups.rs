@@ -80,6 +80,7 @@ fn variants(error: &str, values: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_cause_is_one_group_however_many_causes_there_are() {
     let pydantic = "ValidationError: 1 validation error for Mail\nitems.$N.$C\n  \
                     Field required [type=missing, input_value={'$V': True}, input_type=dict]\n";
@@ -189,6 +190,7 @@ fn a_code_joins_no_group_of_ordinary_words() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_task_is_in_two_groups() {
     let store = Store::start();
     let mails = "invoice welcome reset digest receipt alert survey reminder";

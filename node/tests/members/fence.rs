@@ -16,6 +16,7 @@ async fn fence(cluster: &Cluster, index: usize, fenced: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted() {
     let mut cluster = Cluster::serving(3).await;
     let fenced = cluster.leader().await;
@@ -62,6 +63,7 @@ async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_fenced_member_never_transfers_leadership_to_another_fenced_one() {
     let cluster = Cluster::serving(5).await;
     let (second, last) = (3, 4);

@@ -81,6 +81,7 @@ async fn fill_and_drain(volume_bytes: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_volume_fills_to_its_budget_and_drains() {
     // The default volume needs 10 GiB of memory here.
     let (volume_bytes, held_bytes) = trials::count((960 << 20, 350 << 20), (10 << 30, 4 << 30));

@@ -117,6 +117,7 @@ async fn a_store_without_an_operator_raises_its_level_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_new_store_serves_at_the_highest_level_that_all_members_support() {
     for (old, level) in [(None, unknown()), (Some(2), feature_level_known().0)] {
         let mut cluster = Cluster::blank(3);

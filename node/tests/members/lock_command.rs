@@ -107,6 +107,7 @@ fn exit_codes_and_signals_are_forwarded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn losing_the_lock_terminates_the_command() {
     let store = Store::start();
     let script = "trap 'echo asked' TERM; echo; while :; do sleep 0.1; done";
@@ -145,6 +146,7 @@ fn is_running(pid: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_descendant_survives_sigkill_of_the_holder() {
     let store = Store::start();
     let mut killed = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
@@ -177,6 +179,7 @@ fn a_command_whose_guard_is_killed_ends_before_the_lock_is_free() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn losing_the_lock_terminates_descendants_on_a_terminal() {
     let store = Store::start();
     let typed = format!("{TASKSTORE} lock deploy --lease 3s -E 9 -- sh -c \"$NESTED wait\"");

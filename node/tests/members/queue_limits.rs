@@ -44,6 +44,7 @@ async fn work(client: &TaskStoreClient, has_successor: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_flooded_queue_stays_within_its_limit_across_a_failover_and_blocks_nobody_else() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);

@@ -194,6 +194,7 @@ fn records(client: TaskStoreClient) -> Records {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_write_is_visible_on_another_member() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
@@ -255,6 +256,7 @@ async fn locks_are_granted_in_order_and_waiting_writes_no_entry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_lock_whose_store_is_gone_is_lost_before_its_lease_ends() {
     let mut cluster = Cluster::serving(1).await;
     let records = records(cluster.client(&[0]));

@@ -64,6 +64,7 @@ async fn advance(cluster: &Cluster, index: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;

@@ -56,6 +56,7 @@ async fn closes_its_peer_port(cluster: &Cluster, index: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_member_that_learned_of_its_removal_never_starts_again() {
     let mut cluster = Cluster::serving(3).await;
     let removed = cluster.leader().await;
@@ -78,6 +79,7 @@ async fn a_member_that_learned_of_its_removal_never_starts_again() {
 /// One of the two removed members was down, and the other has seen only the first half of the change. Together they
 /// were a quorum of the three voters.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     let mut cluster = Cluster::serving(3).await;
     let stays = cluster.leader().await;

@@ -59,6 +59,7 @@ async fn ticks(client: &TaskStoreClient) -> Vec<(u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next_version() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);

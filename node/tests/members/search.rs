@@ -90,6 +90,7 @@ async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn lists_counts_and_actions_agree() {
     let cluster = Cluster::serving(3).await;
     let follower = (cluster.leader().await + 1) % 3;

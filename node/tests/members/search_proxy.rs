@@ -34,6 +34,7 @@ fn processes(cluster: &Cluster) -> Vec<Store> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn what_the_processes_of_the_proxy_rely_on_holds() {
     let cluster = Cluster::serving(3).await;
     let processes = processes(&cluster);
@@ -173,6 +174,7 @@ async fn a_job_goes_on_at_the_cursor_of_a_dead_process(dead: &Store, living: &St
 
 /// Calls each operation, 63 of them, at least once. Those of the list above are not repeated here.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn all_operations_of_the_tables_work() {
     let cluster = Cluster::serving(1).await;
     let store = Store::new(&cluster.client(&[0]), "proxy");

@@ -38,6 +38,7 @@ async fn ship_until(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_failing_heartbeat_is_reported_and_still_finds_a_successor() {
     let (cluster, bucket) = (Cluster::serving(1).await, new_bucket());
     let dir = bucket.path().join(&cluster.id);

@@ -126,6 +126,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn redundant_data_is_removed_to_fit_the_new_directory() {
     let (mut cluster, prepared) = prepared().await;
     rewritten(&mut cluster, &prepared, false).await;
@@ -137,6 +138,7 @@ async fn redundant_data_is_removed_to_fit_the_new_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_disk_that_is_too_small_is_unchanged_until_it_has_space() {
     let (mut cluster, prepared) = prepared().await;
     fs::remove_dir_all(prepared.join(SCRATCH)).unwrap();

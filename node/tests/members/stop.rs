@@ -106,6 +106,7 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
 
 /// As when a namespace is deleted. The member that ships the log is killed, so the others must do it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn members_that_stop_together_ship_every_acknowledged_write() {
     let (mut cluster, bucket) = (Cluster::serving(3).await, new_bucket());
     cluster.make_leader(1).await;

@@ -25,6 +25,7 @@ async fn work(client: TaskStoreClient, name: usize, is_over: Arc<AtomicBool>) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn calls_that_share_a_stream_outlive_the_stop_and_the_death_of_each_member() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]);

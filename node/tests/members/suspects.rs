@@ -5,6 +5,7 @@ use taskstore_api::v1;
 use crate::support::{Store, claim, create, stats};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_idle_worker_gets_the_suspect_that_a_busy_one_cannot_take() {
     let store = Store::start();
     store.done(&[

@@ -70,6 +70,7 @@ fn ids(store: &Store, flags: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn three_commands_retry_exactly_the_failures_of_a_deploy() {
     let store = Store::start();
     run_tasks(&store, "sent", 30_000, Completed).await;
@@ -253,6 +254,7 @@ async fn a_delete_by_time_spares_unfinished_tasks_and_needs_no_new_feature_level
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
 async fn only_a_terminal_asks_before_unfinished_tasks_are_deleted() {
     let store = Store::start();
     run_one_of_each(&store).await;

@@ -70,6 +70,7 @@ async fn a_task_lives_through_a_follower_and_the_leader_and_an_idle_wait_writes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn no_lease_expires_while_the_leader_has_no_quorum() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;

@@ -15,6 +15,7 @@ const STUBBORN: &str = r#"
     exit 0"#;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cancelled_command_keeps_its_slot_until_it_is_killed() -> Result<()> {
     let it = Fixture::start(1).await?;
     let _worker = it.work(&["-c1", "--", "sh", "-c", STUBBORN]).await?;
@@ -29,6 +30,7 @@ async fn a_cancelled_command_keeps_its_slot_until_it_is_killed() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn sigterm_drains_and_releases_what_outlasts_the_grace_period() -> Result<()> {
     let it = Fixture::start(1).await?;
     let mut worker = it
@@ -49,6 +51,7 @@ async fn sigterm_drains_and_releases_what_outlasts_the_grace_period() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_second_signal_stops_the_commands() -> Result<()> {
     let it = Fixture::start(1).await?;
     let mut worker = it.work(&["--grace=1h", "--", "sh", "-c", STUBBORN]).await?;
@@ -63,6 +66,7 @@ async fn a_second_signal_stops_the_commands() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_task_of_a_killed_worker_runs_again() -> Result<()> {
     let it = Fixture::start(1).await?;
     let mut worker = it.work(&["--lease=3s", "--", "sh", "-c", STUBBORN]).await?;

@@ -292,6 +292,7 @@ fn a_silent_voter_holds_the_next_step_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_that_cannot_grow_in_place_are_replaced() {
     let obstacles: [fn(&mut World); 5] = [
         |world| world.room.resizing = Resizing::Rejected,
@@ -346,6 +347,7 @@ fn all_members_keep_serving_if_no_node_has_room() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_members_keep_serving_until_a_quota_is_raised() {
     for (resource, meanwhile) in [
         (Resource::Memory, (512, 20)),

@@ -533,6 +533,7 @@ fn the_shipper_gets_a_changed_rate_limit() {
 
 /// The leader has enough other work, so the operator checks once a day whether a follower can ship the log again.
 #[test]
+#[ignore = "slow"]
 fn the_leader_ships_the_log_where_no_follower_can() {
     let mut world = backed_up();
     let [leader, second, third] = [1, 2, 3].map(|number| MemberId::new(1, number));
@@ -613,6 +614,7 @@ fn a_permission_missing_on_one_member_fails_no_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bucket_that_is_down_for_all_causes_few_writes() {
     let mut world = backed_up();
     world.bucket.is_down = true;

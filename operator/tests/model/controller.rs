@@ -13,6 +13,7 @@ use crate::world::World;
 use crate::world::server::{CLUSTER, Server, context};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
     let needed = "taskstoreclusters pods persistentvolumeclaims services serviceaccounts poddisruptionbudgets \
                   taskstorebackups taskstorerestores";

@@ -134,6 +134,7 @@ fn a_replacement_of_a_leader_that_still_votes_killed_at_every_effect_ends_the_sa
 /// Kills the operator after every effect of a replacement, and then lets the lost member come back. It either keeps its
 /// place or has lost it permanently. In both cases there are three voters with one volume each.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_returns_at_any_point_of_its_replacement_leaves_three_voters() {
     let mut kept = 0;
     let mut given = 0;
@@ -177,6 +178,7 @@ fn an_adoption_killed_at_every_effect_ends_the_same() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recovery_from_pvcs_killed_at_every_effect_ends_the_same() {
     survives_every_kill(|world| {
         let claims = world.come_back(false);
@@ -196,6 +198,7 @@ fn changed_resources_killed_at_every_effect_end_the_same() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_template_given_and_then_changed_killed_at_every_effect_ends_the_same() {
     survives_every_kill(|world| {
         world.set_template("app:1", "work");
@@ -206,6 +209,7 @@ fn a_template_given_and_then_changed_killed_at_every_effect_ends_the_same() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scale_out_in_the_middle_of_a_rollout_killed_at_every_effect_ends_the_same() {
     survives_every_kill(|world| {
         world.edit(|cluster| set_cpu(cluster, "2"));
@@ -238,6 +242,7 @@ fn set_cpu(cluster: &mut TaskStoreCluster, cpus: &str) {
 /// Kills the operator after every effect of a bootstrap, and then deletes a founder's volume. The world fails the
 /// run if that volume is created or formatted again for a member that has joined the configuration.
 #[test]
+#[ignore = "slow"]
 fn a_founder_that_loses_its_volume_never_votes_on_a_new_one() {
     let founder = MemberId::new(1, 2);
     let mut lost = 0;
@@ -615,6 +620,7 @@ fn random_run(seed: u64) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_faults_and_a_second_operator_converge_to_the_desired_size() {
     if let Ok(seed) = std::env::var("SEED") {
         random_run(seed.parse().expect("SEED is a number"));

@@ -133,6 +133,7 @@ fn templates(world: &World) -> BTreeSet<(String, String, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_scenario_survives_every_fault_at_every_effect() {
     let cases = chosen();
     let baselines: Vec<Baseline> = cases.iter().map(|case| Baseline::of(case)).collect();

@@ -103,6 +103,7 @@ fn drained_after(change: &Change, reconciles: usize, on_drain: OnDrain) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_node_is_drained_in_the_middle_of_every_change() {
     let moments = CHANGES.iter().flat_map(|change| {
         let policies = [OnDrain::Wait, OnDrain::Replace];

@@ -430,6 +430,7 @@ fn a_bad_app_release_stops_at_one_pod() {
 
 /// One such status is enough to end `kubectl wait --for=condition=Progressing=False`.
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_rollout_never_looks_finished() {
     const STEPS: usize = 40;
     let mut rolling = World::settled_with(5);

@@ -46,6 +46,7 @@ fn is_restored(world: &World) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_deleted_before_the_cutover_leaves_the_store_unchanged() {
     let (mut taken_back, mut seen_through) = (0, 0);
     for reconciles in 0..RECONCILES {
@@ -89,6 +90,7 @@ fn run_asking(world: &mut World) -> bool {
 /// Volumes and pods identify the store. Only between two label changes this is ambiguous, and the operator asks
 /// the user.
 #[test]
+#[ignore = "slow"]
 fn losing_the_status_during_a_restore_loses_no_data() {
     let mut asked = 0;
     for reconciles in 0..RECONCILES {
@@ -106,6 +108,7 @@ fn losing_the_status_during_a_restore_loses_no_data() {
 /// The volumes are kept, and the next cluster of the same name adopts them, either in the old state or in the
 /// restored one.
 #[test]
+#[ignore = "slow"]
 fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
     let (mut as_it_was, mut asked) = (0, 0);
     for reconciles in 0..RECONCILES {
@@ -127,6 +130,7 @@ fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_reapplied_at_any_step_runs_once() {
     for reconciles in 0..RECONCILES {
         let at = format!("after {reconciles} passes");

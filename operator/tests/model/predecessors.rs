@@ -74,6 +74,7 @@ fn a_recovery_says_what_it_waits_for_and_that_members_are_missing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_starts_empty_only_without_a_predecessor() {
     assert_eq!(recovered_from(&outcome(&[], |_| {})), None);
     let world = outcome(&["lost"], |_| {});

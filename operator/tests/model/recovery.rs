@@ -333,6 +333,7 @@ fn other_survivors_keep_their_volumes_until_the_first_is_rewritten() {
 
 /// Loses the quorum at every moment of every change, and recovers from the remaining member.
 #[test]
+#[ignore = "slow"]
 fn quorum_loss_during_any_change_ends_in_a_complete_store() {
     let changes: [fn(&mut World); 4] = [
         |world| world.edit(|cluster| cluster.spec.replicas = 5),

@@ -46,6 +46,7 @@ fn is_requeued_in_time(name: &str, mut world: World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_wait_is_requeued_in_time() {
     for case in chosen() {
         is_requeued_in_time(case.name, case.begin());

@@ -328,6 +328,7 @@ fn try_out(field: &Field, base: &Value) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_changed_field_ends_as_if_the_cluster_was_created_so() {
     let fields = fields::all();
     let [small, whole] = bases();
@@ -437,6 +438,7 @@ fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
     let bad = bad_specs();
     let of_specs = RULES

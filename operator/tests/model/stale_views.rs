@@ -19,6 +19,7 @@ fn facts(world: &World) -> impl PartialEq + std::fmt::Debug + use<> {
 
 /// This happens to an operator that was suspended: its watches have not caught up yet, but its clock is right.
 #[test]
+#[ignore = "slow"]
 fn an_operator_whose_view_is_minutes_old_changes_nothing() {
     let cases = chosen();
     let failed = runs::failed(&cases, |case| {

@@ -28,7 +28,7 @@ pub async fn check() -> Result<()> {
         let root = copy.path().join("release");
         copy_manual(&release.source().await?, &root).await?;
         let examples = async {
-            let mut pages = nextest::tests(&["--test", "pages"]).await?;
+            let mut pages = nextest::tests(&["--test=pages", "--run-ignored=all"]).await?;
             output(pages.env("TASKSTORE_MANUAL", &root)).await?;
             python::docs(&root, &python_tools::tools().await?, built.clone()).await?;
             // The first release has only the Python and Rust clients.

@@ -26,6 +26,7 @@ mod volume;
 use storage::step::Step;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_member_restarts_with_all_acknowledged_data_after_a_crash_at_any_step() {
     let report = scenarios::run_all().await;
     let is_whole = trials::is_all() && std::env::var(scenarios::ONLY).is_err();

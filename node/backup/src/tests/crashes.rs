@@ -140,6 +140,7 @@ async fn starting_a_chain() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn retention() {
     let memory = Arc::new(InMemory::new());
     let bucket = bucket_over(memory.clone());

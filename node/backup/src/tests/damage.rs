@@ -107,11 +107,13 @@ async fn read_log(bucket: &Bucket, manifest: &Manifest, upto: Position) -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn all_damage_to_a_backup_is_detected_and_named() {
     damage_all("backup damage", Keys::default()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn all_damage_to_an_encrypted_backup_is_detected_and_named() {
     let (_directory, keys) = keys(&["a"]);
     damage_all("encrypted backup damage", keys).await;

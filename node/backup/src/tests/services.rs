@@ -31,6 +31,7 @@ fn busy(_: Access, request: usize) -> Option<ErrorResponse> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_bucket_of_each_service_holds_backups() {
     for service in SERVICES {
         let (cloud, bucket) = Cloud::start(service, busy).await;

@@ -582,6 +582,7 @@ async fn a_worker_claims_the_next_task_before_the_last_one_is_settled() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_failed_extend_is_retried_while_the_lease_lasts() {
     let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); 8];
     let responses = [vec![None], no_leader].concat();

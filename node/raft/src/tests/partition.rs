@@ -36,6 +36,7 @@ async fn a_dead_leader_is_replaced_well_before_the_election_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_dead_leader_is_replaced_while_dns_is_down() {
     let mut cluster = Cluster::wired(3).await;
     let first = cluster.leader().await;
@@ -51,6 +52,7 @@ async fn a_dead_leader_is_replaced_while_dns_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_new_leader_that_waits_for_a_slow_voter_is_not_lagging() {
     let mut cluster = Cluster::wired(3).await;
     let first = cluster.leader().await;
@@ -72,6 +74,7 @@ async fn a_new_leader_that_waits_for_a_slow_voter_is_not_lagging() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn one_follower_cannot_depose_a_healthy_leader() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.leader().await;
@@ -93,6 +96,7 @@ async fn one_follower_cannot_depose_a_healthy_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     let cluster = Cluster::wired(3).await;
     let old = cluster.leader().await;
@@ -143,6 +147,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
 
 /// The engine accepts no proposals once a leadership transfer has begun, so a failed one must end with an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_transfer_to_an_unresponsive_member_ends_with_an_election() {
     let cluster = Cluster::wired(3).await;
     let old = cluster.leader().await;

@@ -6,6 +6,7 @@ use crate::membership::{Change, change};
 use crate::testing::cluster::{Cluster, id, tick};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_write_reaches_every_member_and_outlives_its_leader() {
     let mut cluster = Cluster::start(3).await;
     let first = cluster.leader().await;

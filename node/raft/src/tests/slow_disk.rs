@@ -160,6 +160,7 @@ fn creates(index: u64) -> Entry {
 
 /// The replay soon waits forever, because memory is full, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_member_on_a_full_disk_votes_and_stops_while_it_replays() {
     let entries = (BufferPlan::default().unspilled_payload_bytes / (3 * PAYLOAD_BYTES)) as u64 + 5;
     let log = Geometry::for_budget(448 << 20);

@@ -33,7 +33,7 @@ async fn write(url: String, seed: u64, stop: CancellationToken) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify outbox"]
 async fn tasks_equal_committed_rows_while_everything_is_killed() {
-    let seed = trials::seed("--test postgres -- --ignored tasks_equal");
+    let seed = trials::seed("--test postgres tasks_equal");
     let mut rng = fastrand::Rng::with_seed(seed);
     let ((store, mut members), mut postgres) = (cluster().await, Postgres::start().await);
     let orders = "CREATE TABLE orders (id uuid PRIMARY KEY DEFAULT gen_random_uuid())";

@@ -9,6 +9,7 @@ use state::commands::Outcome;
 use crate::fixture::*;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_connection_is_throttled_until_it_reads_its_responses() {
     taskstore_api::tls::install_crypto_provider();
     let payload = Bytes::from(vec![7; PAYLOAD_BYTES_MAX]);

@@ -188,6 +188,7 @@ async fn an_idle_connection_makes_room_for_a_new_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_body_gets_a_retryable_error() {
     let body = Body::from_stream(futures::stream::pending::<std::io::Result<Vec<u8>>>());
     let request = http::Request::post(TASKS).body(body).unwrap();
@@ -196,6 +197,7 @@ async fn a_slow_body_gets_a_retryable_error() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_headers_close_the_connection() {
     let port = SmallPort::start(64, 64).await;
     let http2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0\0\x10\0\x01\x04\0\0\0\x01";

@@ -559,6 +559,7 @@ async fn an_oversized_command_is_rejected_and_the_leader_continues() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
@@ -582,6 +583,7 @@ async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
@@ -722,6 +724,7 @@ async fn at_the_waiter_limit_the_namespace_with_the_most_loses_its_oldest_claim(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_long_poll_fails_when_the_leader_is_lost() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;

@@ -14,6 +14,7 @@ fn set_links(cluster: &Cluster, member: u64, state: LinkState) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_full_queue_is_no_verdict_on_a_forward_in_doubt() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.serving_leader().await;
@@ -47,6 +48,7 @@ async fn a_full_queue_is_no_verdict_on_a_forward_in_doubt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leaderless_member_ends_its_long_polls_and_rejects_requests_until_it_hears_a_leader() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.serving_leader().await;
@@ -72,6 +74,7 @@ async fn a_leaderless_member_ends_its_long_polls_and_rejects_requests_until_it_h
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_follower_read_reports_a_leaderless_or_stalled_member() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.serving_leader().await;

@@ -10,6 +10,7 @@ use raft::testing::links::LinkState;
 const ENTRIES: usize = 800;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_slow_follower_gets_a_snapshot_before_the_leaders_log_is_full() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.leader().await;

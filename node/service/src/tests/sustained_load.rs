@@ -37,6 +37,7 @@ pub fn with_snapshots<S>(cluster: &ClusterOf<S>) -> Vec<Snapshots> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn sustained_creates_are_throttled_but_never_rejected() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;

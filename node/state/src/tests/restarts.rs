@@ -5,6 +5,7 @@ use crate::model::Level;
 use crate::testing::random::Run;
 
 #[test]
+#[ignore = "slow"]
 fn every_state_equals_its_reloaded_copy() {
     check("every_state_equals", 250, 150, |history| {
         let start = history.start();

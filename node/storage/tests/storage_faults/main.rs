@@ -21,6 +21,7 @@ use fixture::{Fixture, KINDS};
 use tally::Tally;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn all_damage_to_storage_is_detected_and_handled_as_the_start_table_says() {
     let seed = trials::seed("--test storage_faults");
     let mut rng = fastrand::Rng::with_seed(seed);

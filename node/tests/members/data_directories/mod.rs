@@ -122,6 +122,7 @@ async fn level_9_opens_whole() {
 
 /// With `TASKSTORE_RECORD=BINARY`, tests that binary's directory instead, and saves it as the archive of its level.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_new_directory_opens_whole() {
     let recorded = std::env::var("TASKSTORE_RECORD").ok();
     let mut cluster = Cluster::with_small_logs(recorded.as_deref().unwrap_or(TASKSTORE), 1).await;

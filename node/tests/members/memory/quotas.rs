@@ -8,6 +8,7 @@ use super::tenants;
 use crate::support::{Cluster, create_in};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_quota_stops_growth_and_deletes_nothing_when_it_is_lowered() {
     let mut cluster = Cluster::serving(3).await;
     let (tenant, bystander) = tenants(&cluster).await;

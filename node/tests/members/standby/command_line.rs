@@ -44,6 +44,7 @@ fn response(mut stream: TcpStream) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn the_cli_moves_a_store_and_seals_the_old_one() {
     let bucket = new_bucket();
     let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
@@ -105,6 +106,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
     let bucket = new_bucket();
     let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);

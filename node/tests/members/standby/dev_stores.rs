@@ -49,6 +49,7 @@ fn follow_briefly(primary: &Store, bucket: &Bucket, dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn new_and_restored_stores_share_a_bucket_without_sealing_each_other() {
     let bucket = new_bucket();
     let first = primary_with("a", tempdir().unwrap(), &bucket).await;
@@ -70,6 +71,7 @@ async fn new_and_restored_stores_share_a_bucket_without_sealing_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn stores_with_the_shared_cluster_id_are_not_mixed_up() {
     let (wrong, right, dir) = (new_bucket(), new_bucket(), tempdir().unwrap());
     let other = primary_with("wrong", with_shared_id(), &wrong).await;
@@ -86,6 +88,7 @@ async fn stores_with_the_shared_cluster_id_are_not_mixed_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn dev_does_not_start_on_a_standby() {
     let (bucket, dir) = (new_bucket(), tempdir().unwrap());
     let primary = primary_with("a", tempdir().unwrap(), &bucket).await;
@@ -155,6 +158,7 @@ async fn a_restart_without_the_flags_still_seals_and_encrypts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_withdrawal_that_was_not_shipped_survives_a_restart() {
     let bucket = new_bucket();
     let mut primary = primary_with("a", tempdir().unwrap(), &bucket).await;
@@ -181,6 +185,7 @@ async fn a_withdrawal_that_was_not_shipped_survives_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_copy_of_a_standby_is_not_promoted_too() {
     let (bucket, dir, copy) = (new_bucket(), tempdir().unwrap(), tempdir().unwrap());
     let primary = primary_with("a", tempdir().unwrap(), &bucket).await;

@@ -29,6 +29,7 @@ async fn restored(bucket: &Bucket, index: Option<u64>) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_failover_ends_the_drain_of_a_stuck_switchover() {
     let bucket = new_bucket();
     let (primary, _) = busy_primary(&bucket).await;
@@ -52,6 +53,7 @@ async fn a_primary_that_regains_the_bucket_after_a_failover_does_not_drain() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_unreadable_segment_blocks_a_failover_after_the_fence_until_it_is_forced() {
     let bucket = new_bucket();
     let (mut primary, _) = busy_primary(&bucket).await;
@@ -87,6 +89,7 @@ async fn a_seal_with_another_state_hash_is_not_taken_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_restore_does_not_revive_a_namespace_that_has_failed_over() {
     let bucket = new_bucket();
     let (mut primary, _) = busy_primary(&bucket).await;
@@ -99,6 +102,7 @@ async fn a_restore_does_not_revive_a_namespace_that_has_failed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_restore_to_the_seal_of_a_split_has_the_write_that_ended_the_drain() {
     let bucket = new_bucket();
     let (primary, lease) = busy_primary(&bucket).await;
@@ -128,6 +132,7 @@ async fn an_elected_split_cannot_change_its_namespaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn one_of_two_recoveries_takes_over_and_the_frozen_primary_seals() {
     let bucket = new_bucket();
     let (primary, _) = busy_primary(&bucket).await;

@@ -20,6 +20,7 @@ async fn assert_fenced(primary: &Cluster, bucket: &Bucket) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_failover_takes_what_was_shipped_and_the_thawed_primary_grants_no_claim() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;
@@ -47,6 +48,7 @@ async fn a_failover_takes_what_was_shipped_and_the_thawed_primary_grants_no_clai
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim() {
     for way in ["restart", "recovery", "restore"] {
         let bucket = new_bucket();
@@ -84,6 +86,7 @@ async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
     let bucket = new_bucket();
     let mut primary = Cluster::primary(&bucket, 3).await;
@@ -163,6 +166,7 @@ async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_primary_that_awaits_its_check_serves_no_watch_and_fails_the_probe() {
     let bucket = new_bucket();
     let mut primary = Cluster::primary(&bucket, 1).await;

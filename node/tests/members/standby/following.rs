@@ -49,6 +49,7 @@ fn add_key(cluster: &Cluster, id: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_standby_keeps_the_same_state_across_key_rotation_retention_and_recovery() {
     let bucket = new_bucket();
     let mut primary = Cluster::serving(1).await;
@@ -124,6 +125,7 @@ fn disk_bytes(path: &Path) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn disk_usage_stays_flat_and_a_restart_continues_from_the_volume() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;

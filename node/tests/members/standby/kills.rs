@@ -34,6 +34,7 @@ enum Victim {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_kill_at_any_step_of_a_switchover_loses_nothing() {
     use Victim::*;
     let seed = trials::seed("--test members a_kill_at_any_step_of_a_switchover");
@@ -44,6 +45,7 @@ async fn a_kill_at_any_step_of_a_switchover_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_kill_at_any_step_of_a_split_loses_nothing_and_pauses_no_other_namespace() {
     use Victim::*;
     let seed = trials::seed("--test members a_kill_at_any_step_of_a_split");

@@ -58,6 +58,7 @@ async fn settle(client: &TaskStoreClient, actions: Vec<Action>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn long_polls_batches_and_schedules_follow_a_split() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 3).await;
@@ -122,6 +123,7 @@ async fn long_polls_batches_and_schedules_follow_a_split() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn both_stores_are_backed_up_and_restored_with_their_ownership() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;
@@ -148,6 +150,7 @@ async fn both_stores_are_backed_up_and_restored_with_their_ownership() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_standby_starts_from_a_backup_after_its_seal_unless_the_deletion_has_begun() {
     for deletes in [true, false].into_iter().take(trials::count(1, 2)) {
         let bucket = new_bucket();
@@ -177,6 +180,7 @@ async fn a_standby_starts_from_a_backup_after_its_seal_unless_the_deletion_has_b
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_pattern_without_a_match_blocks_the_split_and_changes_nothing() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;

@@ -41,6 +41,7 @@ async fn one_of_two_racing_splits_gets_the_namespace() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_later_record_ends_a_drain_and_gets_only_what_is_left() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;
@@ -110,6 +111,7 @@ async fn restore_in_place(primary: &mut Cluster, bucket: &Bucket, index: u64, al
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_split_races_an_in_place_restore() {
     use Restored::*;
     let orders = [AfterTheSeal, BeforeTheRecord, BeforeTheSeal];

@@ -10,6 +10,7 @@ use crate::support::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;
@@ -46,6 +47,7 @@ async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn one_of_two_racing_standbys_takes_over_and_waits_for_its_access_rules() {
     let bucket = new_bucket();
     let primary = Cluster::primary(&bucket, 1).await;
@@ -80,6 +82,7 @@ async fn one_of_two_racing_standbys_takes_over_and_waits_for_its_access_rules() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_blocked_promotion_names_its_reason_and_changes_nothing() {
     let bucket = new_bucket();
     let primary = Cluster::serving(1).await;

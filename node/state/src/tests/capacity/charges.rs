@@ -110,6 +110,7 @@ fn is_fair((allocated, charged): (u64, u64)) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn charges_cover_the_allocated_memory_without_much_waste() {
     let sizes = SHAPES.map(|(shape, add)| (shape, measure(add)));
     println!("{sizes:?}");

@@ -78,6 +78,7 @@ impl Flood {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flood_stays_within_the_budgets_and_costs_a_bystander_nothing() {
     let first = trials::seed("--lib a_flood_stays_within");
     for seed in first..first + trials::count(10, 500) {

@@ -40,6 +40,7 @@ pub(super) fn featured(choices: &Choices, required: &[Topic]) -> Topics {
 }
 
 #[test]
+#[ignore = "slow"]
 fn plain_tasks_match_the_model_at_every_feature_level() {
     check("plain_tasks_match", 300, 60, |history| {
         let start = history.start();
@@ -50,6 +51,7 @@ fn plain_tasks_match_the_model_at_every_feature_level() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_queue_features_together_match_the_model() {
     check("all_queue_features", 400, 60, |history| {
         let start = history.start();
@@ -60,6 +62,7 @@ fn all_queue_features_together_match_the_model() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workflows_match_the_model() {
     check("workflows_match", 400, 60, |history| {
         let start = history.start();
@@ -138,6 +141,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drain_and_a_seal_match_the_model() {
     check("a_drain_and_a_seal", 300, 60, |history| {
         let start = history.start();

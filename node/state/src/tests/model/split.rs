@@ -21,6 +21,7 @@ const NAMESPACES: [&str; 3] = ["ns", "eu-1", "eu-2"];
 const PATTERNS: [&str; 5] = ["ns", "n*", "eu-1", "eu-2", "eu-*"];
 
 #[test]
+#[ignore = "slow"]
 fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
     check("each_side_of_a_split", 300, 60, |history| {
         let topics = featured(&history.start(), &[]);

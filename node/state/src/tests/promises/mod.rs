@@ -59,6 +59,7 @@ fn run(
 }
 
 #[test]
+#[ignore = "slow"]
 fn workflows_keep_their_promises() {
     check("workflows_keep_their_promises", 250, 120, |history| {
         let start = history.start();
@@ -72,6 +73,7 @@ fn workflows_keep_their_promises() {
 
 /// Shows that the checker can fail. Feature level 9 is frozen with these bugs.
 #[test]
+#[ignore = "slow"]
 fn level_9_breaks_every_promise_but_that_of_cost() {
     use Promise::{Cancel, Housekeeping, Identity, Order, Results};
     let expected = BTreeSet::from([Order, Cancel, Identity, Results, Housekeeping]);

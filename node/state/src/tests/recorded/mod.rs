@@ -98,6 +98,7 @@ fn recorded_logs_replay_to_the_same_hashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_logs_cover_the_features_of_their_levels() {
     for (level, log) in (1..).map(Level).zip(LOGS) {
         let log: Vec<Recorded> = postcard::from_bytes(log).expect("a recorded log");
@@ -144,6 +145,7 @@ fn play(seed: u64, check: fn(&World)) -> Vec<Recorded> {
 
 /// Shows that the generator reaches the rare paths, and records the log of a new level.
 #[test]
+#[ignore = "slow"]
 fn random_entries_cover_the_features_of_the_latest_level() {
     // The checks take most of the time, so the search goes without them.
     let covers = |seed: &u64| {

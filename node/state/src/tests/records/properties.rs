@@ -273,6 +273,7 @@ fn compare(
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_writes_agree_with_the_model() {
     let seed = trials::seed("--lib tests::records::properties");
     let mut bytes = [0; 32];

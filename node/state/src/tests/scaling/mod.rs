@@ -49,6 +49,7 @@ fn costs(world: &World, size: usize) -> BTreeMap<String, Cost> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_command_costs_a_product_or_copies_what_it_reads() {
     let mut failures = Vec::new();
     for (shape, build) in SHAPES {
