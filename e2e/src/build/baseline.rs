@@ -1,7 +1,7 @@
-//! The supported earlier releases: their files from the git history, and their `taskstore` binaries.
+//! The supported earlier releases: their files from the git history, and their binaries.
 
 use crate::build::cache::{self, Key};
-use crate::build::cargo::{NODE, cargo, host_triple, workspace};
+use crate::build::cargo::{NODE, OPERATOR, cargo, host_triple, workspace};
 use crate::process::{output, program};
 use crate::progress::step;
 use crate::skips::Skipped;
@@ -48,19 +48,28 @@ impl Baseline {
         std::env::var_os(self.variable).is_some()
     }
 
-    /// Returns the absolute path of the binary, and builds it on first use.
+    /// Returns the absolute path of `taskstore`, and builds it on first use.
     pub async fn binary(&self) -> Result<PathBuf> {
-        let Baseline { commit, variable } = *self;
+        self.given_or_built(self.variable, "taskstore-node", NODE)
+            .await
+    }
+
+    pub async fn operator(&self) -> Result<PathBuf> {
+        let variable = format!("{}_OPERATOR", self.variable);
+        self.given_or_built(&variable, OPERATOR, OPERATOR).await
+    }
+
+    async fn given_or_built(&self, variable: &str, package: &str, name: &str) -> Result<PathBuf> {
         if let Some(given) = std::env::var_os(variable) {
             return fs::canonicalize(&given).with_context(|| format!("{variable} is {given:?}"));
         }
-        let key = Key::default().text(commit);
-        let dir = cache::entry("baseline", NODE, &key, async |fresh| {
-            let title = format!("Build commit {commit:.8} (once, a few minutes)");
-            step(&title, self.build(&fresh)).await
+        let key = Key::default().text(self.commit);
+        let dir = cache::entry("baseline", name, &key, async |fresh| {
+            let title = format!("Build {name} of {:.8} (once, a few minutes)", self.commit);
+            step(&title, self.build(package, name, &fresh)).await
         })
         .await?;
-        Ok(dir.join(NODE))
+        Ok(dir.join(name))
     }
 
     /// Returns the directory with the commit's files.
@@ -83,17 +92,17 @@ impl Baseline {
     }
 
     /// Leaves only the binary in `dir`. It is static, so that it can go into an image.
-    async fn build(&self, dir: &Path) -> Result<()> {
+    async fn build(&self, package: &str, name: &str, dir: &Path) -> Result<()> {
         let target = dir.join("target");
         let mut build = cargo(&["build", "--profile=quick", "--locked", "--target-dir"]);
         build
             .arg(&target)
             .arg("--target=host-tuple")
             .arg("--config=build.rustflags=['-Ctarget-feature=+crt-static']")
-            .args(["--package=taskstore-node", "--bin", NODE]);
+            .args(["--package", package, "--bin", name]);
         output(build.current_dir(self.source().await?)).await?;
         let built = target.join(host_triple().await?).join("quick");
-        fs::rename(built.join(NODE), dir.join(NODE))?;
+        fs::rename(built.join(name), dir.join(name))?;
         Ok(fs::remove_dir_all(target)?)
     }
 }

@@ -87,6 +87,11 @@ pub async fn of_member(binary: &Path) -> Result<Image> {
     pack(NODE, &dir.path().join(NODE)).await
 }
 
+/// An image with another version's static operator.
+pub async fn of_operator(binary: &Path) -> Result<Image> {
+    pack(OPERATOR, binary).await
+}
+
 /// An image that holds `binary` under `name`.
 async fn pack(name: &str, binary: &Path) -> Result<Image> {
     let containerfile = containerfile();

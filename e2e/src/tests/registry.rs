@@ -99,7 +99,7 @@ pub fn all() -> Vec<TestCase> {
         Product AnyNodes "all-nodes-drained-in-scale" => failover::drains::in_scale;
         Product AnyNodes "all-nodes-drained-in-rollout" => failover::drains::in_rollout;
         Product AnyNodes "all-nodes-drained-in-replacement" => failover::drains::in_replacement;
-        Product AnyNodes "drained-member-replaced" => failover::drains::replaced;
+        Product AnyNodes "node-pool-upgraded" => failover::drains::replaced_in_turn;
         Product AnyNodes "node-with-two-voters-drained" => failover::drains::two_voters_on_a_node;
         Product AnyNodes "secrets-deleted" => security::deleted_secrets::recreated;
         Product AnyNodes "two-operators-at-once" => operator::resilience::two_at_once;
@@ -129,6 +129,7 @@ pub fn all() -> Vec<TestCase> {
 
         Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
         Product Endurance "upgrade-raises-no-divergence" => recovery::divergence::none_in_an_upgrade;
+        Product Endurance "operator-upgrade-moves-no-member" => operator::upgrade::moves_no_member;
         Product Endurance "assigned-user-ids" => security::assigned_ids::operator_and_store;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;

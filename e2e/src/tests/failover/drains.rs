@@ -1,6 +1,6 @@
 //! Node drains under load: each node in turn, during membership changes and rollouts, and on a node with two voters.
 
-use super::replace::{loaded_with_fast_replacement, lose_volume};
+use super::replace::{loaded_with_fast_replacement, lose_volume, voters};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
 use crate::tests::support::availability::always_quorate;
@@ -145,40 +145,39 @@ async fn drain(test: &TestContext, node: &str, selector: &str) -> Result<f64> {
     Ok(seconds)
 }
 
-/// Drains a node permanently. The member's volume cannot move, so `onDrain: Replace` replaces it immediately.
-pub async fn replaced(test: TestContext) -> Result<()> {
+/// Drains the three members' nodes in turn, as an upgrade of a node pool does. Their volumes cannot move, so
+/// `onDrain: Replace` replaces each member at once, although `maxPerHour` has its default.
+pub async fn replaced_in_turn(test: TestContext) -> Result<()> {
     let (store, load) = loaded(&test, 3).await?;
     store
         .patch(r#"{"replacement": {"onDrain": "Replace"}}"#)
         .await?;
-    let leader = store.leader().await?;
-    let before = store.get().await?.status.context("no status")?.members;
-    let drained = before.iter().find(|member| member.pod != leader);
-    let drained = drained.context("no follower")?;
-    let node = drained.node.as_deref().context("it runs on a node")?;
-    load.take_gap_ms();
-    let start = Instant::now();
-    test.cluster.kubectl(&["cordon", node]).await?;
-    let gone = async {
-        let kube = test.cluster.client().await?;
-        let pods: Api<Pod> = Api::namespaced(kube, &store.namespace);
-        pods.evict(&drained.pod, &EvictParams::default()).await?;
+    let selector = members_only(&store).await?;
+    let history = History::start(&store).await?;
+    for drained in store.get().await?.status.context("no status")?.members {
+        let node = drained.node.as_deref().context("it runs on a node")?;
         let is_replaced = |cluster: &TaskStoreCluster| {
-            let status = cluster.status.as_ref();
-            let known = status.and_then(|status| status.membership.as_ref());
-            known
-                .is_some_and(|known| known.voters.len() == 3 && !known.voters.contains(&drained.id))
+            let voters = voters(cluster);
+            voters.len() == 3 && !voters.contains(&drained.id)
         };
-        store
-            .until("another voter", READY_TIMEOUT, is_replaced)
-            .await?;
-        test.measure_since("drain_to_new_voter_seconds", start);
-        store.healed(3, READY_TIMEOUT).await.map(drop)
-    };
-    let gone = gone.await;
-    test.cluster.kubectl(&["uncordon", node]).await?;
-    gone?;
-    test.measure("drain_replaced_write_gap_ms", load.take_gap_ms());
+        load.take_gap_ms();
+        let start = Instant::now();
+        let moved = async {
+            let drain = ["drain", node, &selector, KUBECTL_TIMEOUT];
+            test.cluster.kubectl(&drain).await?;
+            store
+                .until("another voter", READY_TIMEOUT, is_replaced)
+                .await?;
+            test.measure_since("drain_to_new_voter_seconds", start);
+            store.healed(3, READY_TIMEOUT).await
+        };
+        let moved = moved.await;
+        // The node now stands for a new, empty one.
+        test.cluster.kubectl(&["uncordon", node]).await?;
+        moved?;
+        test.measure("drain_replaced_write_gap_ms", load.take_gap_ms());
+    }
+    always_quorate(&history)?;
     load.finish().await.map(drop)
 }
 

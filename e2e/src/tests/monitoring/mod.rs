@@ -76,7 +76,14 @@ pub async fn alerts_and_dashboards(test: TestContext) -> Result<()> {
     fires("TaskStoreNoWorker", "queue='unattended'").await?;
     fires("TaskStoreDiskStalled", &format!("pod='{}'", sick.pod)).await?;
     fires("TaskStoreBackupNotReady", "").await?;
-    drop(stalled);
+    let mut all_stalled = vec![stalled];
+    for other in members.iter().filter(|it| it.id != sick.id) {
+        all_stalled.push(FrozenVolume::freeze(volume(&store, other).await?)?);
+    }
+    let pages = "severity='critical',reason='CannotCommit'";
+    fires("TaskStoreNotReady", pages).await?;
+    drop(all_stalled);
+    store.healed(3, READY_TIMEOUT).await?;
     // Only a leader declares the metrics of queues.
     let names = check_names(&prometheus).await;
 

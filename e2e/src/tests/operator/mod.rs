@@ -8,3 +8,4 @@ pub mod paused;
 pub mod plugin;
 pub mod resilience;
 pub mod steady;
+pub mod upgrade;
