@@ -127,6 +127,7 @@ fn check(Frame { tag, body }: Frame) -> Option<()> {
         | Tag::Cancel
         | Tag::CommitWanted
         | Tag::SnapshotEnd
+        | Tag::SnapshotAdvanced
         | Tag::SnapshotBusy => Some(()),
     }
 }
