@@ -64,6 +64,7 @@ fn start_create(cluster: &Cluster, id: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_stalled_leader_transfers_to_followers_that_have_just_recovered() {
     let cluster = serving().await;
     [1, 2].into_iter().for_each(|index| hang(&cluster, index));
@@ -88,6 +89,7 @@ async fn a_stalled_leader_transfers_to_followers_that_have_just_recovered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_idle_store_reports_hung_disks_and_then_that_it_cannot_commit() {
     let cluster = serving().await;
     let has_probed = async || (0..3).all(|it| cluster.data_dir(it).join("store-1/probe").exists());

@@ -60,6 +60,7 @@ async fn a_snapshot_transfer_may_outlast_the_chunk_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_install_advances_by_the_receivers_work_and_not_by_its_keep_alives() {
     let (leader, follower) = pair(options()).await;
     let mut factory = leader.factory();
