@@ -13,7 +13,7 @@
       find: let synced = segments.sync(Step::FrameSync, generation);
       replace: let synced = if BUG { Ok(()) } else { segments.sync(Step::FrameSync, generation) };
 - name: snapshot-rename-not-synced
-  seed: 151
+  seed: 10
   edits:
     - file: node/storage/src/snapshot.rs
       find: sync_directory(Step::PublishSync, &self.dir)?;
@@ -81,7 +81,7 @@
         if !leads || (!BUG && consensus.has_lost_quorum(QUORUM_TIMEOUT)) {
 - name: payload-file-not-synced
   violates: NoCrash
-  seed: 99
+  seed: 10
   edits:
     - file: node/storage/src/snapshot/payload_files.rs
       find: file.sync(Step::PayloadsSync)?;
@@ -258,3 +258,133 @@
     - file: node/state/src/data/steps.rs
       find: if passes_on == row.passes_on {
       replace: if BUG || passes_on == row.passes_on {
+- name: no-leader-after-proposal
+  violates: Rejection
+  seed: 14
+  edits:
+    - file: node/service/src/router.rs
+      find: Some(reason) => Error::OutcomeUnknown { reason },
+      replace: |
+        Some(_) if BUG => no_leader(),
+        Some(reason) => Error::OutcomeUnknown { reason },
+- name: client-forgets-unknown-outcome
+  violates: Rejection
+  seed: 14
+  edits:
+    - file: node/clients/rust/src/error.rs
+      find: if !self.is_inconclusive() {
+      replace: if BUG || !self.is_inconclusive() {
+- name: client-outlasts-deadline
+  violates: Deadline
+  seed: 14
+  edits:
+    - file: node/clients/rust/src/client.rs
+      find: let deadline = deadline.min(DEADLINE_MAX);
+      replace: let deadline = deadline.min(DEADLINE_MAX) * if BUG { 2 } else { 1 };
+- name: backoff-does-not-grow
+  violates: EarlyTimer
+  seed: 46
+  edits:
+    - file: node/state/src/model/queue_settings.rs
+      find: .saturating_mul(1 << doublings)
+      replace: .saturating_mul(if BUG { 1 } else { 1 << doublings })
+- name: leases-expire-without-quorum
+  violates: EarlyTimer
+  seed: 46
+  edits:
+    - file: node/service/src/clock.rs
+      find: if !self.is_isolated {
+      replace: if BUG || !self.is_isolated {
+- name: clock-jump-trusted
+  violates: EarlyTimer
+  seed: 46
+  edits:
+    - file: node/service/src/clock.rs
+      find: let trusted = if ahead > JUMP_MAX {
+      replace: let trusted = if !BUG && ahead > JUMP_MAX {
+- name: request-id-forgotten-early
+  violates: EarlyTimer
+  seed: 46
+  edits:
+    - file: node/state/src/data/recent_writes.rs
+      find: row.lease_time_ms.after(WRITE_RETENTION_MS)
+      replace: row.lease_time_ms.after(WRITE_RETENTION_MS / if BUG { 2 } else { 1 })
+- name: idle-store-misses-delay
+  violates: LateTimer
+  seed: 46
+  edits:
+    - file: node/state/src/commands/timers.rs
+      find: index.due.first().map(|(at, _)| *at),
+      replace: index.due.first().map(|(at, _)| *at).filter(|_| !BUG),
+- name: extend-outlasts-timeout
+  violates: LateTimer
+  seed: 46
+  edits:
+    - file: node/state/src/commands/settle.rs
+      find: now_ms.after(plan.lease_ms).min(state.run_until_ms(seq));
+      replace: if BUG { now_ms.after(plan.lease_ms) } else { now_ms.after(plan.lease_ms).min(state.run_until_ms(seq)) };
+- name: replacement-comes-early
+  violates: ReplacementWait
+  seed: 78
+  edits:
+    - file: operator/src/plan/due.rs
+      find: duration::seconds(&self.cluster.spec.replacement.after)
+      replace: duration::seconds(&self.cluster.spec.replacement.after).map(|it| if BUG { it * 3 / 4 } else { it })
+- name: stalled-disk-replaced-early
+  violates: ReplacementWait
+  seed: 78
+  edits:
+    - file: operator/src/plan/due.rs
+      find: after.max(STALLED_FOR_MIN)
+      replace: if BUG { after } else { after.max(STALLED_FOR_MIN) }
+- name: one-replacement-too-many
+  violates: ReplacementLimit
+  seed: 78
+  edits:
+    - file: operator/src/plan/replace/mod.rs
+      find: progress.replacements.iter().nth_back(
+      replace: progress.replacements.iter().nth_back(usize::from(BUG) +
+- name: failover-unsets-ready
+  violates: GracePeriod
+  seed: 78
+  edits:
+    - file: operator/src/status/debounce.rs
+      find: Self::Ready => Self::HeldUntil(now + GRACE_PERIOD),
+      replace: |
+        Self::Ready if BUG => Self::NotReady,
+        Self::Ready => Self::HeldUntil(now + GRACE_PERIOD),
+- name: recovery-offered-at-once
+  violates: RecoveryOffer
+  seed: 78
+  edits:
+    - file: operator/src/plan/recover/survivors.rs
+      find: if offer.since.0 + OFFER_AFTER > draft.now {
+      replace: if !BUG && offer.since.0 + OFFER_AFTER > draft.now {
+- name: failover-does-not-wait
+  violates: TakeoverWait
+  seed: 5
+  edits:
+    - file: node/backup/src/standby/promotion.rs
+      find: if facts.has_waited && facts.is_complete
+      replace: if (BUG || facts.has_waited) && facts.is_complete
+- name: recovery-does-not-wait
+  violates: TakeoverWait
+  seed: 11
+  edits:
+    - file: node/backup/src/standby/liveness.rs
+      find: silent_polls > SILENT_POLLS
+      replace: silent_polls > if BUG { 1 } else { SILENT_POLLS }
+- name: checkpoint-not-synced
+  violates: NoCrash
+  seed: 10
+  edits:
+    - file: node/storage/src/snapshot.rs
+      find: file.sync(Step::SnapshotSync)?;
+      replace: if !BUG { file.sync(Step::SnapshotSync)?; }
+- name: install-not-marked
+  violates: NoCrash
+  seed: 10
+  edits:
+    - file: node/storage/src/snapshot.rs
+      find: rename(Step::MarkerRename, &arrived.marker, &marker)?;
+      replace: if !BUG { rename(Step::MarkerRename, &arrived.marker, &marker)?; }

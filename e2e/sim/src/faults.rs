@@ -12,18 +12,21 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use serde_json::json;
 use sim_os::net::{self, LinkFault};
 use sim_os::{Machine, Process, now};
+use tokio::task::spawn_local;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::history::Injected;
-use crate::disk::{FIRST_STEPS, Hang, Trap, Volume};
+use crate::disk::crash_points::{self, Aim};
+use crate::disk::{Hang, Trap, Volume};
 use crate::kubernetes::api::items;
 use crate::kubernetes::api::resource::{BACKUPS, PVCS};
 use crate::kubernetes::{Kubernetes, Node, Pod, api};
+use crate::promises::errors::create_once;
 use crate::run::{FAULTS, history};
 use crate::store::{Store, until};
 use crate::timeline::say;
-use crate::workload::NAMESPACES;
+use crate::workload::{NAMESPACES, QUEUES};
 use crate::{lock, pick};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -104,19 +107,34 @@ impl Faults {
         while self.healing.run_until_cancelled(pause()).await.is_some() {
             let fault = pick(&self.enabled);
             if let Some(target) = self.target(fault) {
+                self.send_create(target.store);
                 self.run(fault, &target).await;
             }
         }
     }
 
-    /// Cuts the power at a sample of the kinds of file step. Faults at random times seldom meet the rare ones.
-    pub async fn cut_power_at_first_steps(&self) {
-        *lock(&FIRST_STEPS) = Some(Default::default());
+    /// Sends a create that meets the start of a fault, and is never retried. A retry would hide a wrong error.
+    fn send_create(&self, store: &Store) {
+        let namespace = pick(NAMESPACES);
+        // Before that, no worker would take the task.
+        let has_workers = history()
+            .configured_in
+            .contains_key(&(store.name, namespace));
+        let ip = fastrand::choice(self.of_pods(&store.nodes(), |pod| pod.ip));
+        if let Some(ip) = ip.filter(|_| has_workers) {
+            spawn_local(create_once(store.clone(), ip, namespace, QUEUES[0]));
+        }
+    }
+
+    /// Crashes members at file steps until all faults end.
+    pub async fn crash_at_steps(&self, aim: Aim) {
+        crash_points::arm(aim);
         let mut outages = FuturesUnordered::new();
         while !self.healing.is_cancelled() {
             for (node, volume) in self.kubernetes.volumes.borrow().values() {
                 if std::mem::take(&mut volume.state().is_losing_power) {
-                    outages.push(self.cut_power(node.clone()));
+                    let off_for = Duration::from_millis(fastrand::u64(..2_000));
+                    outages.push(self.hit(Fault::PowerLoss, vec![node.clone()], off_for));
                 }
             }
             tokio::select! {
@@ -124,19 +142,20 @@ impl Faults {
                 () = sleep(Duration::from_millis(100)) => {}
             }
         }
-        *lock(&FIRST_STEPS) = None;
+        crash_points::disarm();
         outages.collect().await
     }
 
-    async fn cut_power(&self, node: Rc<Node>) {
-        let store = self.stores.iter().find(|it| it.name == node.site);
+    /// Injects one fault on these nodes of one site. Returns when it is over.
+    pub async fn hit(&self, fault: Fault, nodes: Vec<Rc<Node>>, duration: Duration) {
+        let store = self.stores.iter().find(|it| it.name == nodes[0].site);
         let target = Target {
             store: store.expect("each site has a store"),
-            nodes: vec![node],
+            nodes,
             is_whole_site: false,
-            duration: Duration::from_millis(fastrand::u64(..2_000)),
+            duration,
         };
-        self.run(Fault::PowerLoss, &target).await;
+        self.run(fault, &target).await;
     }
 
     /// Hits the whole first site for a minute or two. Returns when that is over.

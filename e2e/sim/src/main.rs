@@ -14,11 +14,14 @@
 mod admin;
 mod bucket;
 mod checks;
+mod crashes;
 mod disk;
 mod drift;
 mod faults;
 mod kubernetes;
 mod large_store;
+mod plain_http;
+mod promises;
 mod recreation;
 mod run;
 mod scenario;
@@ -102,6 +105,7 @@ fn main() -> Result<ExitCode> {
     };
     let summary = search.run()?;
     println!("Seeds that reached each milestone: {:?}", summary.reached);
+    println!("{}", summary.steps);
     let unreached = summary.unreached();
     let is_weak = summary.seeds >= THOROUGH_SEEDS && !unreached.is_empty();
     if is_weak {

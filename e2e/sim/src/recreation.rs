@@ -11,12 +11,13 @@ use tokio::time::sleep;
 
 use crate::bucket::inventory;
 use crate::bucket::keys::{self, KEY_FILE};
-use crate::checks::{Invariant, Violation};
+use crate::checks::{Invariant, Violation, waits};
 use crate::faults::Faults;
 use crate::kubernetes::LocalVolume;
 use crate::kubernetes::api::resource::{CLUSTERS, PODS, PVCS};
 use crate::kubernetes::api::{Key, Object, is_deleting, text};
 use crate::pick;
+use crate::run::history;
 use crate::scenario::RECOVERY_TIMEOUT;
 use crate::store::{Store, until};
 use crate::timeline::{Milestone, reach, say};
@@ -378,6 +379,7 @@ impl Recreation<'_> {
         let shipped = self.store.bucket().segments(&lost.dir).await.pop();
         require_entry(self.store, shipped.map_or(0, |(index, _)| index))?;
         record_origin(self.store, NAMESPACES, lost.is_lossless)?;
+        waits::check_recreation(&history(), self.store.incarnation())?;
         reach(Milestone::Recovered);
         Ok(End::Serving)
     }

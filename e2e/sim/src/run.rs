@@ -13,8 +13,9 @@ use sim_os::{Command, Machine, Process};
 
 use crate::checks::history::History;
 use crate::checks::{self, Invariant, Violation};
+use crate::disk::crash_points::{self, Coverage};
 use crate::timeline::{self, Milestone};
-use crate::{drift, large_store, lock, scenario, sick_member};
+use crate::{crashes, drift, large_store, lock, promises, scenario, sick_member};
 
 /// A run is stuck if simulated time stands still for this much CPU time, or for this much real time without any.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
@@ -31,6 +32,7 @@ pub struct Outcome {
     pub cpu: Duration,
     pub faults: u64,
     pub reached: BTreeSet<Milestone>,
+    pub steps: Coverage,
     /// One for each simulated second.
     pub digests: Vec<u64>,
     pub violation: Option<Violation>,
@@ -69,6 +71,8 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
                 0 => large_store::run().await,
                 4 => sick_member::run(seed / 8).await,
                 _ if seed % 32 == 30 => drift::run(seed / 32).await,
+                _ if seed % 32 == 14 => promises::run(seed / 32).await,
+                _ if seed % 16 == 10 => crashes::run().await,
                 _ => scenario::run().await,
             };
             match result {
@@ -98,6 +102,7 @@ fn finish(violation: Option<Violation>, simulated: Duration) -> ! {
         cpu: cpu_time(),
         faults: FAULTS.load(Ordering::Relaxed),
         reached: timeline::reached(),
+        steps: crash_points::coverage(),
         digests: lock(&DIGESTS).clone(),
         timeline: end.map(timeline::until).unwrap_or_default(),
         violation,

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::{self, Invariant, Violation};
+use crate::disk::crash_points::Aim;
 use crate::faults::{Fault, Faults};
 use crate::kubernetes::api::resource::CLUSTERS;
 use crate::kubernetes::api::{items, text};
@@ -83,7 +84,7 @@ pub async fn run() -> Result<(), Violation> {
         let loops = join_all((0..loops).map(|_| faults.inject()));
         let power_cuts = async {
             if !is_quiet && fastrand::u8(..3) == 0 {
-                faults.cut_power_at_first_steps().await;
+                faults.crash_at_steps(Aim::SomeSteps).await;
             }
         };
         let heal = async {
@@ -155,14 +156,8 @@ impl Scenario {
         loop {
             sleep(Duration::from_secs(1)).await;
             for store in &self.faults.stores {
-                let (object, volumes) = (store.object(), store.kubernetes.volumes.borrow());
-                for member in items(&object["status"]["members"]) {
-                    let volume = volumes.get(text(member, "/pvcUid")).map(|it| it.1.state());
-                    if member["health"] == "Damaged" && volume.is_some_and(|it| !it.may_be_damaged)
-                    {
-                        fail(Invariant::NoCrash.broken(format!("{} is damaged", member["pod"])));
-                    }
-                }
+                checks::volumes::check(store).unwrap_or_else(|violation| fail(violation));
+                let object = store.object();
                 match text(&object, "/status/operation/kind") {
                     "ScaleOut" | "ScaleIn" => reach(Milestone::Scaled),
                     "Replace" if object["status"]["operation"]["growth"] == true => {
@@ -356,13 +351,7 @@ impl Scenario {
                 }
                 sleep(Duration::from_secs(5)).await;
             };
-            let incarnation = store.object()["status"]["identity"]["incarnation"].as_u64();
-            checks::check_tasks(
-                &history(),
-                incarnation.unwrap_or(0) as u16,
-                namespace,
-                &tasks,
-            )?;
+            checks::check_tasks(&history(), store.incarnation(), namespace, &tasks)?;
         }
         Ok(())
     }

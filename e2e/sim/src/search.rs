@@ -12,6 +12,7 @@ use clap::ValueEnum;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 use crate::checks::{Invariant, Violation};
+use crate::disk::crash_points::Coverage;
 use crate::lock;
 use crate::run::Outcome;
 use crate::timeline::Milestone;
@@ -41,6 +42,7 @@ pub struct Summary {
     pub failures: u64,
     /// How many seeds reached each milestone.
     pub reached: BTreeMap<Milestone, u64>,
+    pub steps: Coverage,
 }
 
 impl Summary {
@@ -145,6 +147,7 @@ fn record(summary: &mut Summary, seed: u64, outcome: Outcome) {
     summary.simulated += outcome.simulated;
     summary.cpu += outcome.cpu;
     summary.faults += outcome.faults;
+    summary.steps.add(outcome.steps);
     for milestone in outcome.reached {
         *summary.reached.entry(milestone).or_default() += 1;
     }

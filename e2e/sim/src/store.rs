@@ -64,6 +64,12 @@ impl Store {
             .unwrap_or_default()
     }
 
+    /// 0 until the store has an identity.
+    pub fn incarnation(&self) -> u16 {
+        let incarnation = self.object()["status"]["identity"]["incarnation"].as_u64();
+        incarnation.unwrap_or(0) as u16
+    }
+
     pub fn replicas(&self) -> usize {
         let replicas = self.object()["spec"]["replicas"].as_u64();
         replicas.unwrap_or(0) as usize

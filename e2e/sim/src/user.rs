@@ -6,11 +6,12 @@ use std::time::Duration;
 use clap::ValueEnum;
 use futures::future::{FutureExt, OptionFuture};
 use serde_json::{Value, json};
+use sim_os::now;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::checks::history::Origin;
-use crate::checks::{Invariant, Violation};
+use crate::checks::{Invariant, Violation, waits};
 use crate::faults::Faults;
 use crate::kubernetes::Hardware;
 use crate::kubernetes::api::resource::{BACKUPS, CLUSTERS, PVCS, RESTORES};
@@ -138,8 +139,10 @@ impl User<'_> {
                 }
                 let key = restore(second, json!({"follow": follow}), new_store);
                 trouble.await;
+                let requested_at = now();
                 self.promote(&key).await;
-                self.complete(second, &key).await
+                self.complete(second, &key).await?;
+                waits::check_failover(&history(), second.incarnation(), requested_at)
             }
             Plan::Disaster => {
                 trouble.await;

@@ -23,11 +23,12 @@ use tokio_util::sync::CancellationToken;
 use crate::checks::Invariant;
 use crate::checks::history::{Call, Response};
 use crate::pick;
+use crate::promises::errors::{self, DEFAULT_DEADLINE};
 use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach};
 
 pub const NAMESPACES: &[&str] = &["billing", "mail"];
-const QUEUES: [&str; 2] = ["plain", "fifo"];
+pub const QUEUES: [&str; 2] = ["plain", "fifo"];
 const LEASE_SECONDS: [u64; 3] = [2, 10, 60];
 const PROGRESS_MS_MAX: u64 = 4_000;
 
@@ -196,7 +197,7 @@ impl Client {
                 }),
             };
             let sent = now();
-            match self.client.create(request).await {
+            match errors::create(&self.client, request, DEFAULT_DEADLINE).await {
                 Ok(created) => self.record(sent, created.revision, Response::Created { id, group }),
                 Err(error) if error.reason() == "QUEUE_FULL" => {
                     let is_quota = error.facts.contains(&("cause".into(), "quota".into()));
@@ -204,7 +205,6 @@ impl Client {
                         true => Milestone::RejectedByQuota,
                         false => Milestone::RejectedByBudget,
                     });
-                    history().rejections.insert(id, now());
                 }
                 Err(_) => {}
             }

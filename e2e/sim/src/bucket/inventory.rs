@@ -40,8 +40,10 @@ pub fn written(path: &Path, content: Bytes) {
                 .entries
                 .len() as u64;
             archive.segments.insert(name, first..=first + entries - 1);
+            archive.written_at = sim_os::now();
         } else if name.ends_with("/heartbeat") {
             archive.shipped = json()["shipped"].as_u64().expect("an index");
+            archive.written_at = sim_os::now();
         }
     });
 }

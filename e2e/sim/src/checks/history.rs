@@ -21,7 +21,7 @@ pub struct History {
     pub releases_sent: BTreeMap<u64, Duration>,
     /// The incarnation that first got the queue settings, by store and namespace.
     pub configured_in: BTreeMap<(&'static str, &'static str), u16>,
-    /// The creates that were rejected with QUEUE_FULL, by task id, and when.
+    /// The creates whose error says that nothing was done, by task id, and when.
     pub rejections: BTreeMap<String, Duration>,
     /// The creation times with which each task id was delivered.
     pub creation_times: BTreeMap<String, BTreeSet<u64>>,

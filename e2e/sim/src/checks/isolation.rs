@@ -3,18 +3,14 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use crds::names;
 use sim_os::net::TcpStream;
-use taskstore_wire::dial::TlsDialer;
-use taskstore_wire::tls::client_config;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 use super::{Invariant, Violation};
+use crate::plain_http;
 use crate::store::Store;
 use crate::timeline::{Milestone, reach};
 
@@ -24,6 +20,8 @@ const DETECTION_TIME: Duration = Duration::from_secs(10);
 const ATTEMPTS: usize = 2;
 /// Longer than the deadlines of those writes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
+const EXTEND_PATH: &str = "mail/tasks/unknown:extend";
+const EXTEND_BODY: &str = r#"{"lease_token": "1"}"#;
 
 /// Call this when the isolation of the member at `ip` begins.
 pub async fn check_isolated(store: &Store, ip: IpAddr) -> Result<(), Violation> {
@@ -54,7 +52,7 @@ async fn check_rejects(store: &Store, ip: IpAddr) -> Result<(), Violation> {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => return Ok(()),
             Err(error) => return Err(Invariant::FailFast.broken(format!("{ip}: {error}"))),
         };
-        problem = match write(store, socket).await {
+        problem = match plain_http::post(store, socket, EXTEND_PATH, EXTEND_BODY).await {
             Ok(response) if is_rejection(&response) => {
                 if response.contains("NO_LEADER") {
                     reach(Milestone::RejectedWithoutQuorum);
@@ -70,25 +68,4 @@ async fn check_rejects(store: &Store, ip: IpAddr) -> Result<(), Violation> {
 
 fn is_rejection(response: &str) -> bool {
     response.starts_with("HTTP/1.1 503 ") && !response.contains("OUTCOME_UNKNOWN")
-}
-
-/// Uses plain HTTP, because the client would hide the response by retrying.
-async fn write(store: &Store, socket: TcpStream) -> Result<String> {
-    let mut config = client_config(&store.ca().context("no CA")?, None, rustls::ALL_VERSIONS)?;
-    config.alpn_protocols.clear();
-    let host = names::client_host(store.name, store.name);
-    let dialer = TlsDialer::new(&host, Arc::new(config))?;
-    let mut stream = dialer.handshake(socket, &host).await?;
-    let body = r#"{"lease_token": "1"}"#;
-    let request = format!(
-        "POST /v1/namespaces/mail/tasks/unknown:extend HTTP/1.1\r\n\
-         Host: {host}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).await?;
-    stream.flush().await?;
-    let mut response = Vec::new();
-    // The connection may end without a TLS alert.
-    let _ = stream.read_to_end(&mut response).await;
-    Ok(String::from_utf8(response)?)
 }

@@ -71,7 +71,7 @@ pub fn check_rejections(history: &History) -> Result<(), Violation> {
             // The store no longer knows about an earlier attempt once it has evicted the task.
             && !history.may_be_evicted(id, at)
         {
-            let detail = format!("{call}, although its create got QUEUE_FULL at {at:.3?}");
+            let detail = format!("{call}, although its create was rejected at {at:.3?}");
             return Err(Invariant::Rejection.broken_at(call.returned.max(at), detail));
         }
     }

@@ -3,7 +3,7 @@
 pub mod history;
 mod isolation;
 pub mod lag;
-mod leases;
+pub mod leases;
 mod ledger;
 mod locks;
 mod ownership;
@@ -14,6 +14,8 @@ pub mod reload;
 pub mod restorable;
 #[cfg(test)]
 mod tests;
+pub mod volumes;
+pub mod waits;
 
 use std::time::Duration;
 
@@ -27,8 +29,14 @@ pub use self::ledger::check_tasks;
 pub enum Invariant {
     #[display("no acknowledged write is lost")]
     Durability,
-    #[display("a create that is rejected for lack of space has no effect")]
+    #[display("a create whose error says that nothing was done has no effect")]
     Rejection,
+    #[display("a client retries a call until its deadline, and no longer")]
+    Deadline,
+    #[display("no delay, backoff, lease, timeout, TTL or retention ends early")]
+    EarlyTimer,
+    #[display("each of a store's timers ends on time, even if the store is idle")]
+    LateTimer,
     #[display("a task is completed once, and never runs afterwards")]
     SettledOnce,
     #[display("a FIFO group is delivered in order")]
@@ -73,6 +81,20 @@ pub enum Invariant {
     Failover,
     #[display("a member that stays sick is named in status, and is replaced")]
     Replacement,
+    #[display(
+        "a lost member is replaced after `replacement.after`, and a stalled one after at least a minute"
+    )]
+    ReplacementWait,
+    #[display("at most `maxPerHour` lost members are replaced, and status says so")]
+    ReplacementLimit,
+    #[display("a brief failover does not change `Ready`, and a disk counts as stalled for 30 s")]
+    GracePeriod,
+    #[display("a recovery from quorum loss is offered after 30 s, and never forced")]
+    RecoveryOffer,
+    #[display(
+        "a failover waits 30 s for a seal, and a recreated store two minutes for its predecessor"
+    )]
+    TakeoverWait,
     #[display("if all disks are slow, the store serves, and keeps its members and its leader")]
     SlowDisks,
     #[display("autoscaling counts on memory only once the container has it")]

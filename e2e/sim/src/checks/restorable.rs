@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use super::history::History;
 use super::{Invariant, Violation};
@@ -18,6 +19,8 @@ pub struct Archive {
     pub objects: BTreeSet<String>,
     /// The last index that the heartbeat reports as shipped.
     pub shipped: u64,
+    /// When the store last wrote a log segment or its heartbeat.
+    pub written_at: Duration,
     pub promise: Promise,
     /// The user has deleted objects.
     pub is_damaged: bool,

@@ -8,7 +8,7 @@ use crds::MemberId;
 use super::history::{Call, Entry, History, Injected, Origin, Response};
 use super::quorum::{self, Member};
 use super::restorable::{self, Archive, Backup};
-use super::{Invariant, check, check_tasks};
+use super::{Invariant, check, check_tasks, waits};
 use crate::faults::Fault;
 
 const FIRST: u64 = 1 << 48;
@@ -423,4 +423,21 @@ fn the_restore_window_lists_its_gaps() {
     assert_eq!(bucket_after(with_gap), None);
     let commits_later = |it: &mut Archive| (it.promise.to_ms, it.promise.run_started_ms) = (40, 41);
     assert_eq!(bucket_after(commits_later), None);
+}
+
+#[test]
+fn only_a_seal_shortens_the_wait_of_a_takeover() {
+    let started_at = |second, is_lossless| {
+        let mut history = taken_over(History::default(), FIRST, is_lossless);
+        history.archives.insert(1, Archive::default());
+        let at = Duration::from_secs(second);
+        history.applied_at.insert((2, 7), at);
+        history
+    };
+    let failover = |history| waits::check_failover(&history, 2, Duration::ZERO).is_ok();
+    assert!(failover(started_at(30, false)) && failover(started_at(1, true)));
+    assert!(!failover(started_at(29, false)));
+    let recreation = |history| waits::check_recreation(&history, 2).is_ok();
+    assert!(recreation(started_at(120, true)));
+    assert!(!recreation(started_at(119, true)));
 }

@@ -1,8 +1,9 @@
 //! A member's volume: real files in a temporary directory, with every file step passing through here.
 
+pub mod crash_points;
 mod image;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -17,6 +18,7 @@ use sim_os::{Process, now};
 use storage::step::simulated::Disk;
 use storage::step::{FileOp, Step};
 
+use self::crash_points::Moment;
 use self::image::Image;
 use crate::checks::Invariant;
 use crate::run::fail;
@@ -26,9 +28,6 @@ const FREE_BYTES: u64 = 10 << 30;
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// sled's files. They are not written through steps, and their size varies between runs.
 const SCRATCH: &str = "scratch";
-
-/// While this is set, a member may lose power before the first step of each kind. It holds the kinds seen so far.
-pub static FIRST_STEPS: Mutex<Option<BTreeSet<Step>>> = Mutex::new(None);
 
 pub struct Volume {
     pub root: PathBuf,
@@ -63,7 +62,7 @@ pub struct State {
     /// While the disk is nearly full, the total size that the files may have.
     pub capacity_bytes: Option<u64>,
     pub trap: Option<Trap>,
-    /// The member was killed at one of the `FIRST_STEPS`, and its node has yet to be powered off.
+    /// The member was killed at a crash point, and its node has yet to be powered off.
     pub is_losing_power: bool,
     /// A step has failed or hung since the member was started, so it may exit.
     pub has_failed: bool,
@@ -205,6 +204,10 @@ impl Volume {
         if step == Step::PayloadsSync && is_spill {
             reach(Milestone::SpilledFileAdopted);
         }
+        let crash = crash_points::arrive(step);
+        if crash == Some(Moment::Before) {
+            self.crash(Moment::Before, step);
+        }
         if let Err(errno) = self.inject(step, operation) {
             self.state().has_failed = true;
             return Err(errno.into());
@@ -213,7 +216,19 @@ impl Volume {
         let _ = self.state().image.before(operation);
         run()?;
         let _ = self.state().image.after(operation);
+        if crash == Some(Moment::After) {
+            self.crash(Moment::After, step);
+        }
         Ok(())
+    }
+
+    /// A mere kill leaves unsynced changes, which the next process may rely on until a later power loss.
+    fn crash(&self, moment: Moment, step: Step) {
+        let loses_power = fastrand::u8(..4) > 0;
+        say!("crash {moment:?} {step:?}");
+        crash_points::record(step);
+        self.state().is_losing_power = loses_power;
+        Process::current().kill();
     }
 
     /// A repair would otherwise hide from clients that a member has lost payloads by itself.
@@ -265,12 +280,6 @@ impl Volume {
     }
 
     fn inject(&self, step: Step, operation: FileOp<'_>) -> Result<(), Errno> {
-        let is_first = (crate::lock(&FIRST_STEPS).as_mut()).is_some_and(|seen| seen.insert(step));
-        if is_first && fastrand::u8(..4) == 0 {
-            say!("the power fails before {step:?}");
-            self.state().is_losing_power = true;
-            Process::current().kill();
-        }
         let is_log = matches!(
             step,
             Step::FrameWrite | Step::FrameSync | Step::LogMarkWrite | Step::LogMarkSync
@@ -282,6 +291,7 @@ impl Volume {
         match trap {
             Some(Trap { kills: true, .. }) => {
                 say!("killed before {step:?}");
+                crash_points::record(step);
                 Process::current().kill();
             }
             Some(_) => {

@@ -1,0 +1,129 @@
+//! A run in which members crash at every kind of file step. The store starts with one member, whose disk has the only
+//! copy. Two more then join by snapshot, a follower catches up by a delta, and at last the disks fill up.
+
+use std::time::Duration;
+
+use serde_json::json;
+use taskstore_api::{CallError, TaskStoreClient, v1};
+use tokio::time::sleep;
+
+use crate::checks::{self, Invariant, Violation};
+use crate::disk::Speed;
+use crate::disk::crash_points::{self, Aim};
+use crate::faults::{Fault, Faults};
+use crate::kubernetes::Hardware;
+use crate::pick;
+use crate::run::fail;
+use crate::scenario::RECOVERY_TIMEOUT;
+use crate::steady_load::{CREATES_PER_SECOND, Producer, QUEUE, bootstrap};
+use crate::store::Store;
+use crate::timeline::say;
+use crate::workload::NAMESPACES;
+
+/// Long enough for a restart and a few checkpoints.
+const CALM_FOR: Duration = Duration::from_secs(15);
+
+pub async fn run() -> Result<(), Violation> {
+    let disk = Speed {
+        sync_ms_max: pick(&[3, 60]),
+        bytes_per_second: None,
+    };
+    // With the limit, payloads spill between two checkpoints.
+    let memory_bytes = pick(&[0, 256 << 20]);
+    say!("crashes at all steps, {disk:?}, a memory limit of {memory_bytes}");
+    // A replacement would hide a member that cannot start.
+    let changes = json!({"replicas": 1, "replacement": {"after": "1h"}});
+    let faults = bootstrap(Hardware::large(disk, memory_bytes), changes).await?;
+    let store = &faults.stores[0];
+    let producer = Producer::of(store);
+    producer.fill(1).await;
+    let crashing = async {
+        let ((), survived) = tokio::join!(faults.crash_at_steps(Aim::AllSteps), async {
+            let _healing = faults.healing.clone().drop_guard();
+            go_through_phases(&faults, &producer).await
+        });
+        survived?;
+        settle(store).await
+    };
+    tokio::select! {
+        _ = async { tokio::join!(producer.run(), work(store), watch_volumes(store)) } => {}
+        survived = crashing => survived?,
+    }
+    producer.check().await
+}
+
+async fn go_through_phases(faults: &Faults, producer: &Producer) -> Result<(), Violation> {
+    let store = &faults.stores[0];
+    settle(store).await?;
+    say!("two members join");
+    store.edit(json!({"replicas": 3}));
+    settle(store).await?;
+    say!("a follower falls behind");
+    let follower = &store.nodes()[1..2];
+    faults.power_cycle(follower, producer.fill(1)).await;
+    crash_points::arm(Aim::AllSteps);
+    settle(store).await?;
+    faults.hit(Fault::DiskFull, store.nodes(), CALM_FOR).await;
+    settle(store).await
+}
+
+/// Waits until no step is left to crash at, and all members have recovered.
+async fn settle(store: &Store) -> Result<(), Violation> {
+    loop {
+        let before = crash_points::crashes();
+        sleep(CALM_FOR).await;
+        let is_healthy = || store.is_ready() && store.is_settled();
+        store
+            .expect("recovered", RECOVERY_TIMEOUT, is_healthy)
+            .await?;
+        if crash_points::crashes() == before {
+            return Ok(());
+        }
+    }
+}
+
+async fn watch_volumes(store: &Store) {
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        checks::volumes::check(store).unwrap_or_else(|violation| fail(violation));
+    }
+}
+
+/// Keeps up with the producer, so that payload files are compacted and removed. Never returns.
+async fn work(store: &Store) {
+    let endpoints = store.endpoints().expect("a ready store has a CA");
+    let client = TaskStoreClient::connect(&endpoints).expect("the endpoints are valid");
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        let _ = complete_some(&client).await;
+    }
+}
+
+async fn complete_some(client: &TaskStoreClient) -> Result<(), CallError> {
+    let claim = v1::ClaimRequest {
+        namespace: NAMESPACES[0].into(),
+        queues: vec![QUEUE.into()],
+        tasks_max: CREATES_PER_SECOND as u32 + 1,
+        ..Default::default()
+    };
+    for claimed in client.claim(claim).await?.tasks {
+        let v1::Task { id, payload, .. } = claimed.task.unwrap_or_default();
+        if payload.is_empty() || payload.chunks(id.len()).any(|copy| copy != id.as_bytes()) {
+            fail(Invariant::Durability.broken(format!("{id} has a wrong payload")));
+        }
+        // The tasks that stay keep some payloads of a file alive.
+        if fastrand::u8(..8) > 0 {
+            let complete = v1::CompleteRequest {
+                lease: Some(v1::Lease {
+                    namespace: NAMESPACES[0].into(),
+                    id,
+                    lease_token: claimed.lease_token,
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            client.complete(complete).await?;
+        }
+    }
+    Ok(())
+}
