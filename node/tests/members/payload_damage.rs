@@ -163,7 +163,7 @@ async fn a_lone_member_repairs_recent_payloads_from_its_log() {
 async fn a_lone_member_repairs_a_spill_file_from_its_log() {
     for is_found_by_checkpoint in [false, true] {
         let mut cluster = Cluster::without_members(CLUSTER);
-        // With a smaller log, a checkpoint would be due, and could copy the payloads before they are damaged.
+        // With a smaller log, a checkpoint would be due. If the first spill is slow, it copies the payloads from memory.
         let log = format!("--log-budget-bytes={}", 256 << 20);
         cluster.arguments = vec![log, "--memory-limit=1GiB".into()];
         cluster.add_founders(1).unwrap();
