@@ -399,6 +399,10 @@ spec:
       jsonPath: .status.operation.kind
       name: Operation
       type: string
+    - description: Why the cluster has less redundancy than requested
+      jsonPath: .status.summary.degraded
+      name: Degraded
+      type: string
     - description: Why the operator needs a person
       jsonPath: .status.conditions[?(@.type=="Stalled")].reason
       name: Stalled
@@ -1016,8 +1020,8 @@ spec:
               image:
                 description: |-
                   Container image of the members. Defaults to the image configured in the operator. Upgrading the operator does
-                  not restart running members, so set this field to upgrade them. Mutable: containers are updated in place, one at
-                  a time, the leader last.
+                  not restart running members, and a lost pod returns with its last image, so set this field to upgrade them.
+                  Mutable: containers are updated in place, one at a time, the leader last.
                 maxLength: 512
                 minLength: 1
                 pattern: ^\S+$
@@ -1176,8 +1180,9 @@ spec:
                   maxPerHour:
                     default: 1
                     description: |-
-                      Maximum number of replacements started per hour, 1 to 10. Cancelled replacements count, because each one creates
-                      a volume. Defaults to 1. Mutable.
+                      Maximum number of replacements started per hour, 1 to 10. A cancelled replacement counts once it has reserved a
+                      new member, because that creates a volume. With `onDrain: Replace`, members on cordoned nodes have a limit of at
+                      least the number of voters, unless the last replacement failed. Defaults to 1. Mutable.
                     format: int32
                     maximum: 10
                     minimum: 1
@@ -1948,7 +1953,8 @@ spec:
                     description: |-
                       How strictly members are spread. Soft prefers separate nodes and zones. Required never puts two members on one
                       node, and leaves a member Pending if no node is free. If all nodes have a zone label and the operator can read
-                      nodes, Required also limits the skew between zones to one. Defaults to Soft. Mutable.
+                      nodes, Required also limits the skew between zones to one, and moves a member out of a zone that holds a quorum
+                      once another has a free node. Defaults to Soft. Mutable.
                     enum:
                     - Soft
                     - Required
@@ -2923,6 +2929,11 @@ spec:
                 - founders
                 - incarnation
                 type: object
+              lastReplacementFailed:
+                description: |-
+                  Whether the last replacement of a lost voter was rolled back after it had reserved a new member. Drains then get
+                  no more replacements than `replacement.maxPerHour`.
+                type: boolean
               leader:
                 description: Pod of the current leader. Not set while there is none.
                 maxLength: 63
@@ -2972,8 +2983,15 @@ spec:
                       - round
                       - state
                       type: object
+                    diskHung:
+                      description: |-
+                        True while a sync or write to the member's disk has not returned for 30 s. Members of earlier versions do not
+                        report this.
+                      type: boolean
                     diskStalled:
-                      description: True from when a call to the member's disk has taken 2 s, until 30 s after it returns.
+                      description: |-
+                        True from when a call to the member's disk has taken 2 s, or a write of a snapshot or restore 10 s, until 30 s
+                        after it returns.
                       type: boolean
                     health:
                       description: Health of the member, as reported by itself or by the leader.
@@ -2993,10 +3011,22 @@ spec:
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
+                    image:
+                      description: |-
+                        Image that a lost or evicted pod returns with. Not set with `spec.image`, or while a rolling update is due to
+                        restart the member.
+                      maxLength: 512
+                      type: string
+                    lossUnconfirmedSince:
+                      description: |-
+                        Since when the loss cannot be confirmed, for example because there is no leader. The member is not replaced
+                        meanwhile, and `lostSince` is cleared after a minute.
+                      format: date-time
+                      type: string
                     lostSince:
                       description: |-
                         Since when the leader has reported the member down or too slow, or its volume has been missing or stalled. Not set
-                        while the member is healthy or there is no leader.
+                        while the member is healthy, or after a minute without a leader or a healthy quorum.
                       format: date-time
                       type: string
                     node:
@@ -3493,7 +3523,7 @@ spec:
                 maxLength: 512
                 type: string
               spreadFailedAt:
-                description: When the operator last failed to separate voters that share a node. It retries a day later.
+                description: When the operator last failed to separate voters that share a node or a zone. It retries a day later.
                 format: date-time
                 type: string
               standby:
@@ -3662,6 +3692,10 @@ spec:
               summary:
                 description: Values for the columns of `kubectl get`.
                 properties:
+                  degraded:
+                    description: Reason of the Degraded condition, while that is `True`.
+                    maxLength: 64
+                    type: string
                   members:
                     description: Healthy voters out of all voters, such as `2/3`.
                     maxLength: 16
