@@ -369,7 +369,7 @@
       replace: if (BUG || facts.has_waited) && facts.is_complete
 - name: recovery-does-not-wait
   violates: TakeoverWait
-  seed: 11
+  seed: 29
   edits:
     - file: node/backup/src/standby/liveness.rs
       find: silent_polls > SILENT_POLLS
