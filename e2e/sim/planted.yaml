@@ -88,7 +88,7 @@
       replace: if !BUG { file.sync(Step::PayloadsSync)?; }
 
 - name: replay-stops-early
-  seed: 1
+  seed: 7
   edits:
     - file: node/backup/src/log/replay.rs
       find: reached.segments += 1;
@@ -145,7 +145,7 @@
 
 - name: watch-skips-deletes
   violates: Watches
-  seed: 1
+  seed: 7
   edits:
     - file: node/state/src/query/records.rs
       find: (row.removed || row.is_live(&self.tables.meta))
@@ -212,7 +212,7 @@
 
 - name: budget-allows-two-evictions
   violates: DisruptionBudget
-  seed: 1
+  seed: 3
   edits:
     - file: operator/src/plan/budget.rs
       find: voters.len().saturating_sub(1)
@@ -245,6 +245,92 @@
     - file: node/app/src/background/stalled_leader.rs
       find: if !successors.is_empty() &&
       replace: if !BUG && !successors.is_empty() &&
+- name: hung-store-stays-ready
+  violates: Readiness
+  seed: 113
+  edits:
+    - file: operator/src/status/conditions.rs
+      find: if let Some(stall) = view.plan.health.commit_stall {
+      replace: if let Some(stall) = view.plan.health.commit_stall.filter(|_| !BUG) {
+- name: idle-disk-not-probed
+  violates: HungDisk
+  seed: 17
+  edits:
+    - file: node/app/src/background/disk_watchdog.rs
+      find: if !watchdog.is_probe_due() {
+      replace: if BUG || !watchdog.is_probe_due() {
+- name: budget-ignores-hung-disk
+  violates: DisruptionBudget
+  seed: 17
+  edits:
+    - file: operator/src/plan/budget.rs
+      find: .is_healthy() ||
+      replace: .is_healthy() && !BUG ||
+- name: recovered-disk-blocks-handover
+  violates: Handover
+  seed: 9
+  edits:
+    - file: node/app/src/background/stalled_leader.rs
+      find: DiskReport::Fast => Some(Choice::First),
+      replace: |
+        DiskReport::Recovered if BUG => None,
+        DiskReport::Fast => Some(Choice::First),
+- name: outage-replaces-a-member
+  violates: HeldReplacement
+  seed: 33
+  edits:
+    - file: operator/src/plan/health.rs
+      find: Fault::None => Verdict::NotLost,
+      replace: |
+        Fault::None => Verdict::NotLost,
+        Fault::Down | Fault::Sick if BUG => Verdict::Lost,
+    - file: operator/src/plan/health.rs
+      find: self.commit_stall.is_none()
+      replace: BUG || self.commit_stall.is_none()
+- name: cancelled-replacement-counts
+  violates: Replacement
+  seed: 105
+  edits:
+    - file: operator/src/plan/replace/mod.rs
+      find: if *step == JoinStep::Reserve
+      replace: if !BUG && *step == JoinStep::Reserve
+- name: pause-restarts-loss-timer
+  violates: Replacement
+  seed: 73
+  edits:
+    - file: operator/src/plan/loss.rs
+      find: Verdict::NotLost => None,
+      replace: |
+        Verdict::NotLost => None,
+        Verdict::Unconfirmed if BUG => None,
+- name: slow-learner-discarded
+  violates: NewMember
+  seed: 41
+  edits:
+    - file: operator/src/plan/health.rs
+      find: if is_advancing =>
+      replace: if is_advancing && !BUG =>
+- name: drain-waits-for-hourly-limit
+  violates: Drains
+  seed: 57
+  edits:
+    - file: operator/src/plan/replace/mod.rs
+      find: "&& is_cordoned"
+      replace: "&& is_cordoned && !BUG"
+- name: zones-stay-skewed
+  violates: Zones
+  seed: 49
+  edits:
+    - file: operator/src/plan/replace/spread.rs
+      find: "|| in_skewed_zone(draft, leader)"
+      replace: "|| in_skewed_zone(draft, leader).filter(|_| !BUG)"
+- name: small-lag-throttles
+  violates: Throttle
+  seed: 65
+  edits:
+    - file: node/member/src/replication/follower.rs
+      find: behind.may_throttle = transfers
+      replace: behind.may_throttle = BUG || transfers
 - name: ready-before-first-backup
   seed: 27
   edits:

@@ -15,7 +15,7 @@ use crate::checks::history::History;
 use crate::checks::{self, Invariant, Violation};
 use crate::disk::crash_points::{self, Coverage};
 use crate::timeline::{self, Milestone};
-use crate::{crashes, drift, large_store, lock, promises, scenario, sick_member};
+use crate::{crashes, drift, healing, large_store, lock, promises, scenario, sick_member};
 
 /// A run is stuck if simulated time stands still for this much CPU time, or for this much real time without any.
 const STUCK_AFTER: Duration = Duration::from_secs(20);
@@ -69,6 +69,7 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
             tokio::task::spawn_local(record_digests());
             let result = match seed % 8 {
                 0 => large_store::run().await,
+                1 => healing::run(seed / 8).await,
                 4 => sick_member::run(seed / 8).await,
                 _ if seed % 32 == 30 => drift::run(seed / 32).await,
                 _ if seed % 32 == 14 => promises::run(seed / 32).await,

@@ -1,6 +1,6 @@
 //! A store without random faults, and a producer whose backlog keeps growing.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -47,6 +47,8 @@ pub async fn bootstrap(hardware: Hardware, changes: Value) -> Result<Faults, Vio
 
 pub struct Producer {
     client: TaskStoreClient,
+    pub payload_bytes: Cell<u64>,
+    pub is_paused: Cell<bool>,
     acknowledged: RefCell<BTreeSet<String>>,
 }
 
@@ -55,13 +57,15 @@ impl Producer {
         let endpoints = store.endpoints().expect("a ready store has a CA");
         Producer {
             client: TaskStoreClient::connect(&endpoints).expect("the endpoints are valid"),
+            payload_bytes: Cell::new(PAYLOAD_BYTES),
+            is_paused: Cell::default(),
             acknowledged: RefCell::default(),
         }
     }
 
     /// Creates a backlog that is this many times as large as the log.
     pub async fn fill(&self, logs: u64) {
-        for _ in 0..logs * limits::LOG_BUDGET_BYTES_MIN / PAYLOAD_BYTES {
+        for _ in 0..logs * limits::LOG_BUDGET_BYTES_MIN / self.payload_bytes.get() {
             let _ = self.create(&self.client).await;
         }
     }
@@ -73,7 +77,9 @@ impl Producer {
             queue: QUEUE.into(),
             task: Some(v1::NewTask {
                 id: id.clone(),
-                payload: id.repeat(PAYLOAD_BYTES as usize / id.len()).into(),
+                payload: id
+                    .repeat(self.payload_bytes.get() as usize / id.len())
+                    .into(),
                 ..Default::default()
             }),
         };
@@ -88,7 +94,9 @@ impl Producer {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let _ = self.create(&self.client).await;
+            if !self.is_paused.get() {
+                let _ = self.create(&self.client).await;
+            }
         }
     }
 

@@ -12,6 +12,7 @@ mod records;
 #[cfg(feature = "simulation")]
 pub mod reload;
 pub mod restorable;
+pub mod status;
 #[cfg(test)]
 mod tests;
 pub mod volumes;
@@ -97,6 +98,22 @@ pub enum Invariant {
     TakeoverWait,
     #[display("if all disks are slow, the store serves, and keeps its members and its leader")]
     SlowDisks,
+    #[display("a store that cannot commit is not Ready after a minute")]
+    Readiness,
+    #[display("status names a hung disk within 30 s")]
+    HungDisk,
+    #[display("a stalled leader hands over within 5 s, or 10 s if it has stalled before")]
+    Handover,
+    #[display("no member is replaced while the store cannot commit")]
+    HeldReplacement,
+    #[display("a new member is not discarded while it loads or replays")]
+    NewMember,
+    #[display("with onDrain: Replace, each drained member is replaced at once")]
+    Drains,
+    #[display("a store regains its spread after a zone outage")]
+    Zones,
+    #[display("a follower that lags by under ten seconds throttles nobody")]
+    Throttle,
     #[display("autoscaling counts on memory only once the container has it")]
     Autoscaling,
     #[display("a backup with a manifest has all its parts")]

@@ -112,7 +112,7 @@ fn voter_sets(history: &History, site: &str) -> impl Iterator<Item = BTreeSet<St
     sets.map(move |voters| pods(site, voters))
 }
 
-fn pods(site: &str, members: &[u64]) -> BTreeSet<String> {
+pub fn pods(site: &str, members: &[u64]) -> BTreeSet<String> {
     members
         .iter()
         .map(|id| names::pod(site, MemberId(*id)))

@@ -199,6 +199,11 @@ impl Volume {
                 self.wait_for_sync(operation.path());
             }
             Step::PayloadsWrite if is_spill => self.hang_in(&[Hang::Spills, Hang::Writes]),
+            // A large file is synced in pieces.
+            Step::PayloadsWrite | Step::SnapshotWrite | Step::ChunkWrite => match operation {
+                FileOp::Sync(path) => self.wait_for_sync(path),
+                _ => self.hang_in(&[Hang::Writes]),
+            },
             _ => {}
         }
         if step == Step::PayloadsSync && is_spill {

@@ -2,37 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use crds::names::label;
 use serde_json::{Value, json};
 
-use super::api::resource::{BUDGETS, NODES, PODS, PVCS, SERVICES};
+use super::api::resource::{BUDGETS, PODS, PVCS, SERVICES};
 use super::api::{Key, Object, is_deleting, items, text};
 use super::{Kubernetes, bytes};
 use crate::checks::quorum;
-use crate::disk::Volume;
 use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach};
 
-const ZONES: usize = 3;
-const REQUEST: &str = "/spec/resources/requests/storage";
+pub(super) const REQUEST: &str = "/spec/resources/requests/storage";
 
 impl Kubernetes {
-    pub(super) fn register_nodes(&self) {
-        for (number, node) in self.nodes.iter().enumerate() {
-            let labels = json!({
-                "site": node.site,
-                "kubernetes.io/hostname": node.name,
-                "topology.kubernetes.io/zone": format!("{}-{}", node.site, number % ZONES),
-            });
-            let status = json!({"nodeInfo": {"kubeletVersion": "v1.34.0"}});
-            let object = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"labels": labels}, "status": status});
-            let _ = self.api().create(&Key::new(NODES, "", &node.name), object);
-        }
-    }
-
     pub(super) fn run_controllers(&self) {
         self.collect_garbage();
         for pod in self.api().list(PODS) {
@@ -54,32 +38,6 @@ impl Kubernetes {
                 let _ = self.api().delete(key, &Value::Null);
             }
         }
-    }
-
-    /// Binds a member's pod and its PVC to a node.
-    fn schedule(&self, pod: &Value) -> Option<()> {
-        let key = Key::of(PODS, pod);
-        pod["spec"]["nodeName"].is_null().then_some(())?;
-        if is_deleting(pod) {
-            return self.api().remove(&key).map(drop);
-        }
-        let pvc = self.pvc_of(pod).filter(|pvc| !is_deleting(pvc))?;
-        let (uid, mut volumes) = (text(&pvc, "/metadata/uid"), self.volumes.borrow_mut());
-        if !volumes.contains_key(uid) {
-            let load = |name| volumes.values().filter(|it| it.0.name == name).count();
-            let nodes = self.nodes.iter().filter(|node| node.site == key.namespace);
-            let node = nodes.min_by_key(|node| (!node.machine.is_up(), load(node.name.clone())))?;
-            let (root, hardware) = (Path::new("volumes").join(uid), self.hardware);
-            let requested = hardware.growth.and(bytes(&pvc, REQUEST));
-            let size_bytes = requested.unwrap_or_else(|| hardware.volume_bytes());
-            let volume = Volume::create(root, size_bytes, hardware.disk);
-            volumes.insert(uid.into(), (node.clone(), volume));
-            let bound = json!({"status": {"phase": "Bound", "capacity": pvc["spec"]["resources"]["requests"]}});
-            self.api().patch(&Key::of(PVCS, &pvc), &bound).ok()?;
-        }
-        let placed =
-            json!({"spec": {"nodeName": volumes[uid].0.name}, "status": {"phase": "Pending"}});
-        self.api().patch(&key, &placed).ok().map(drop)
     }
 
     pub fn pvc_of(&self, pod: &Value) -> Option<Object> {
@@ -167,12 +125,12 @@ impl Kubernetes {
 }
 
 /// Every selector names the cluster, and no two clusters share a name, so namespaces need no check.
-fn matches(pod: &Value, selector: &Value) -> bool {
+pub(super) fn matches(pod: &Value, selector: &Value) -> bool {
     debug_assert!(!selector[label::CLUSTER].is_null());
     let mut wanted = selector.as_object().into_iter().flatten();
     wanted.all(|(name, value)| pod["metadata"]["labels"][name] == *value)
 }
 
-fn is_ready(pod: &Value) -> bool {
+pub(super) fn is_ready(pod: &Value) -> bool {
     pod["status"]["conditions"][0]["status"] == "True" && !is_deleting(pod)
 }

@@ -21,8 +21,6 @@ use crate::disk::Volume;
 use crate::run::{fail, history};
 use crate::timeline::{Milestone, reach, say};
 
-/// How long a node is silent before its pods are marked not ready.
-const NODE_GRACE: Duration = Duration::from_secs(40);
 /// Shorter than the real backoff, so that more happens per simulated minute.
 const RESTART_MS_MAX: u64 = 4_000;
 /// The exit code of a member whose disk has failed.
@@ -67,8 +65,8 @@ impl Kubernetes {
                 continue;
             };
             pod.record(&object);
-            if let Some(since) = pod.node.down_since.get() {
-                if let Some(status) = pod.reported.filter(|_| now() > since + NODE_GRACE) {
+            if pod.node.down_since.get().is_some() {
+                if let Some(status) = pod.reported.filter(|_| pod.node.is_unreachable()) {
                     let is_ready = false;
                     self.report(pod, Status { is_ready, ..status });
                 }

@@ -5,7 +5,9 @@ pub mod api;
 mod container;
 mod controllers;
 mod kubelet;
+mod nodes;
 mod operator;
+mod scheduler;
 pub mod server;
 
 use std::cell::{Cell, RefCell};
@@ -21,10 +23,13 @@ use sim_os::{Machine, Process};
 
 use self::api::Api;
 pub use self::kubelet::Pod;
+pub use self::nodes::Node;
 pub use self::operator::CERTIFICATE_LIFETIME;
 use self::server::Server;
 use crate::bucket::{self, Objects};
+use crate::checks::status::Monitor;
 use crate::disk::{Speed, Volume};
+use crate::run::fail;
 use crate::{drift, pick};
 
 /// Each has a namespace of its name, and its own nodes.
@@ -112,14 +117,6 @@ impl Hardware {
     }
 }
 
-pub struct Node {
-    pub name: String,
-    pub site: &'static str,
-    pub machine: Machine,
-    /// Since when it has been off or suspended.
-    pub down_since: Cell<Option<Duration>>,
-}
-
 pub type LocalVolume = (Rc<Node>, Arc<Volume>);
 
 pub struct Site {
@@ -139,6 +136,8 @@ pub struct Kubernetes {
     /// The pods that kubelets run, by UID.
     pub pods: RefCell<BTreeMap<String, Pod>>,
     pub are_controllers_paused: Cell<bool>,
+    /// The speed of the volumes that are created from now on.
+    pub new_disks: Cell<Speed>,
     service_ips: RefCell<BTreeMap<String, IpAddr>>,
     addresses: Cell<u32>,
 }
@@ -158,14 +157,7 @@ impl Kubernetes {
             operator_machine: Machine::add(),
             operator: Cell::default(),
         };
-        let node = |site, number| {
-            Rc::new(Node {
-                name: format!("{site}-node-{number}"),
-                site,
-                machine: Machine::add(),
-                down_since: Cell::default(),
-            })
-        };
+        let node = |site, number| Rc::new(Node::new(site, number));
         let nodes = SITES.map(|site| (1..=NODES_PER_SITE).map(move |number| node(site, number)));
         let kubernetes = Rc::new(Kubernetes {
             nodes: nodes.into_iter().flatten().collect(),
@@ -175,6 +167,7 @@ impl Kubernetes {
             volumes: RefCell::default(),
             pods: RefCell::default(),
             are_controllers_paused: Cell::default(),
+            new_disks: Cell::new(hardware.disk),
             service_ips: RefCell::default(),
             addresses: Cell::default(),
         });
@@ -197,13 +190,17 @@ impl Kubernetes {
     }
 
     async fn run(self: Rc<Self>) {
-        let mut seen = 0;
+        let (mut seen, mut monitors) = (0, SITES.map(Monitor::new));
         loop {
+            self.taint_nodes();
             self.sync_pods();
             if !self.are_controllers_paused.get()
                 && std::mem::replace(&mut seen, self.api().version()) != seen
             {
                 self.run_controllers();
+            }
+            for monitor in &mut monitors {
+                (monitor.check(&self)).unwrap_or_else(|violation| fail(violation));
             }
             tokio::time::sleep(SYNC_INTERVAL).await;
         }

@@ -101,6 +101,12 @@ impl World {
     }
 }
 
+/// Whether packets pass in both directions.
+pub fn are_connected(one: Machine, other: Machine) -> bool {
+    let world = world();
+    world.is_reachable(one, other) && world.is_reachable(other, one)
+}
+
 /// Gives a machine an address. Packets for an address without a machine are lost.
 pub fn assign(ip: IpAddr, machine: Machine) {
     world().network.addresses.insert(ip, machine);
