@@ -8,7 +8,7 @@ use e2e::checks::{advisories, cgroup_v2, operator, ui, verify};
 use e2e::cluster::{Cluster, install, local};
 use e2e::process::succeeded;
 use e2e::progress::say;
-use e2e::release::{artifacts, pgo};
+use e2e::release::{artifacts, manifest, pgo};
 use e2e::{demo, tests};
 use std::process::ExitCode;
 
@@ -123,7 +123,10 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator::main(&selection).await?,
         Command::Images(settings) => artifacts::push(&settings).await?,
-        Command::Generate => tasks::generate().await?,
+        Command::Generate => {
+            tasks::generate().await?;
+            manifest::write().await?;
+        }
         Command::BenchRedis(rest) => succeeded(tasks::bench_redis().args(rest.arguments)).await?,
         Command::Fuzz(rest) => succeeded(tasks::fuzz().args(rest.arguments)).await?,
         Command::Sim(rest) => succeeded(tasks::optimized_sim().args(rest.arguments)).await?,

@@ -2,7 +2,6 @@
 
 use crate::build::cargo::cargo;
 use crate::process::succeeded;
-use crate::release::manifest;
 use anyhow::Result;
 use tokio::process::Command;
 
@@ -39,6 +38,7 @@ pub fn bench_redis() -> Command {
     cargo(&["run", "--release", "--quiet", package, "--"])
 }
 
+/// Writes the files that are generated from the `.proto` files, the CRDs' types and the CLI.
 pub async fn generate() -> Result<()> {
     let protogen = || cargo(&["run", "--quiet", "--bin=protogen"]);
     succeeded(&mut protogen()).await?;
@@ -46,6 +46,5 @@ pub async fn generate() -> Result<()> {
     let mut cli = cargo(&["test", "--quiet", "--test=generated", "cli_reference"]);
     succeeded(cli.env("UPDATE", "1")).await?;
     // `docs/settings.md` also reads the references of the CLI and the CRDs.
-    succeeded(&mut protogen()).await?;
-    manifest::write().await
+    succeeded(&mut protogen()).await
 }
