@@ -329,8 +329,8 @@
   seed: 65
   edits:
     - file: node/member/src/replication/follower.rs
-      find: behind.may_throttle = transfers
-      replace: behind.may_throttle = BUG || transfers
+      find: behind.may_throttle = behind
+      replace: behind.may_throttle = BUG || behind
 - name: ready-before-first-backup
   seed: 27
   edits:

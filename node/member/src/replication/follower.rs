@@ -74,6 +74,8 @@ struct Behind {
     index: u64,
     installs_before: u32,
     round: u32,
+    /// Whether this phase began with a snapshot. Unthrottled writes during its replay could force the next one.
+    has_snapshot: bool,
     /// Latency alone causes a small lag, which less load would not remove.
     may_throttle: bool,
     /// How long the follower has replayed the log in this phase, and how many entries it lacked before.
@@ -99,10 +101,11 @@ impl Follower {
             index,
             installs_before: transfers.installs,
             round: 0,
+            has_snapshot: false,
             may_throttle: false,
             replay: (Duration::ZERO, lacking),
         });
-        behind.may_throttle = transfers.attempt.is_some() || seen.lag(commits, now) >= BRIEF_FOR;
+        behind.has_snapshot |= transfers.attempt.is_some();
         if std::mem::replace(&mut behind.index, index) < index {
             behind.advanced_at = now;
         }
@@ -126,7 +129,9 @@ impl Follower {
         } else if behind.replay.0 >= REPLAY_PHASE {
             let (_, lacked) = std::mem::replace(&mut behind.replay, (Duration::ZERO, lacking));
             self.throttle.end_phase(lacking < lacked);
+            behind.has_snapshot = false;
         }
+        behind.may_throttle = behind.has_snapshot || seen.lag(commits, now) >= BRIEF_FOR;
         if self.trouble(seen, now).is_some() {
             self.troubled_at = Some(now);
         }

@@ -178,6 +178,16 @@ fn a_follower_that_lags_by_under_ten_seconds_throttles_nobody() {
 }
 
 #[test]
+fn a_throttled_round_includes_the_replay_after_its_snapshot() {
+    let mut leader = Leader::new();
+    assert_eq!(leader.rounds([4, 4, 4])[2], Throttling);
+    assert_eq!(leader.replay(1, 4_000), Some(Throttling));
+    assert!(leader.limit(None).is_some());
+    leader.replay(60, 4_000);
+    assert_eq!(leader.limit(None), None);
+}
+
+#[test]
 fn a_follower_with_a_stalled_disk_is_advancing_while_it_loads_or_replays() {
     let mut leader = Leader::new();
     leader.seen.is_stalled = true;
