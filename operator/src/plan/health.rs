@@ -139,7 +139,6 @@ impl Evidence<'_> {
             .unwrap_or_default();
         all.extend(self.recorded.members.iter().map(|it| it.id));
         all.extend(self.observed.volumes.values().map(|it| it.member));
-        all.extend(self.observed.members.keys());
         all
     }
 
