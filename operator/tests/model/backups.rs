@@ -522,6 +522,16 @@ fn a_lagging_shipper_is_replaced_by_another_follower() {
     }
 }
 
+/// The earliest replacement of a stalled member comes after a minute, and a stall outlasts its cause by 30 s.
+#[test]
+fn a_stalled_shipper_is_relieved_in_time_to_recover() {
+    let mut world = backed_up();
+    crate::sick_members::stall(&mut world, MemberId::new(1, 2));
+    world.run();
+    world.run_after(25);
+    assert_eq!(world.bucket.shippers, BTreeSet::from([MemberId::new(1, 3)]));
+}
+
 #[test]
 fn the_shipper_gets_a_changed_rate_limit() {
     let mut world = backed_up();

@@ -12,6 +12,8 @@ use crate::world::backups::{Request, Shipping};
 
 const ATTEMPT_MIN: SignedDuration = SignedDuration::from_mins(1);
 const ATTEMPT_MAX: SignedDuration = SignedDuration::from_hours(1);
+/// Shipping reads the log, which can keep a slow disk stalled. The stall must end before the member is replaced for it.
+const STALLED_MAX: SignedDuration = SignedDuration::from_secs(15);
 /// Delay before retrying a member that could not ship.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_hours(24);
 
@@ -80,8 +82,14 @@ fn is_behind(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let is_starting = shipping_report(draft, member).is_some_and(|(_, report)| report.is_starting);
     let known = draft.known(member);
     let known = known.filter(|known| known.health == Health::Lagging && !is_starting);
-    let since = known.and_then(|known| Some(known.since.as_ref()?.0));
-    since.is_some_and(|since| draft.is_due_at(since + ATTEMPT_MIN))
+    let due = known.and_then(|known| {
+        let wait = match known.disk_stalled {
+            true => STALLED_MAX,
+            false => ATTEMPT_MIN,
+        };
+        Some(known.since.as_ref()?.0 + wait)
+    });
+    due.is_some_and(|due| draft.is_due_at(due))
 }
 
 /// Whether the member cannot ship the log and has used up its time.
