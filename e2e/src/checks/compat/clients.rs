@@ -44,6 +44,8 @@ const CASES_SAMPLE: [&str; 3] = [
 const PYTHON_PROGRAMS: &str = "tests/test_compat_workflows.py";
 const TYPESCRIPT_PROGRAMS: &str = "test/compat-workflows.test.ts";
 const GO_PROGRAMS: &str = "compat_workflows_test.go";
+/// It calls unexported functions, whose signatures may change. So today's version replaces it.
+const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
 
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
 const OUTDATED: [[&str; 3]; 1] = [
@@ -132,7 +134,7 @@ impl Today {
 
     async fn go_tests(&self, root: &Path) -> Result<()> {
         update(root, GO, |name| {
-            !name.ends_with("_test.go") && name != "testdata"
+            name == GO_PRIVATE_TESTS || !name.ends_with("_test.go") && name != "testdata"
         })
         .await?;
         let mut tests = go(["test", "-count=1", "-parallel=8"]);
