@@ -67,7 +67,7 @@ type ListOptions struct {
 	// Kind and Group select the tasks with exactly this value.
 	Kind, Group string
 	// Error selects the tasks whose last error contains this text, ignoring ASCII case, and Fingerprint those of one
-	// failure group. With either, States defaults to StateRetryable and StateDiscarded.
+	// failure cause. With either, States defaults to StateRetryable and StateDiscarded.
 	Error, Fingerprint string
 	// Since (inclusive) and Before select by the time that a task finished, or else last failed, or else was created.
 	Since, Before time.Time

@@ -20,7 +20,7 @@ const RETRY_HELP: &str =
 const DELETE_HELP: &str = "--since selects only finished tasks, and so does --before without --state, --error or --fingerprint. See --include-unfinished.
 
 A delete by state and time spares the steps that a workflow still needs, also with --state and --kind. With --state and --label or --group, it spares them only while the workflow is unfinished. Any other filter deletes them, and reports how many.";
-const FAILURES_HELP: &str = "To retry a group: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`, with the same filter options";
+const FAILURES_HELP: &str = "To retry the tasks of one cause: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`, with the same filter options";
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
@@ -62,12 +62,12 @@ pub enum Action {
     },
     /// List the tasks of a queue, in creation order.
     List(List),
-    /// Group a queue's retrying and dead-lettered tasks by cause, the largest group first.
+    /// Count a queue's retrying and dead-lettered tasks by cause, the most common first.
     #[command(after_help = FAILURES_HELP)]
     Failures {
         /// Queue name.
         queue: String,
-        /// List the groups with the most recent failures first.
+        /// List the causes with the most recent failures first.
         #[arg(long)]
         newest_first: bool,
         #[command(flatten)]

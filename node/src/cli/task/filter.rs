@@ -1,4 +1,4 @@
-//! The filter flags that lists, failure groups and bulk actions share.
+//! The filter flags that lists, failure causes and bulk actions share.
 
 use clap::Args;
 use clap::builder::{
@@ -39,7 +39,7 @@ pub struct Filter {
     /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     payload_contains: Option<String>,
-    /// Only tasks in this failure group, from `task failures`.
+    /// Only tasks that failed with this cause, from `task failures`.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     fingerprint: Option<String>,
 }

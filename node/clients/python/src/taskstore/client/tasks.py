@@ -53,7 +53,7 @@ class TaskFilter(TypedDict, total=False):
     payload_contains: str
     """Text in the payload, if that is still stored, ignoring ASCII case."""
     fingerprint: str
-    """A failure group."""
+    """The id of a failure cause."""
     after: datetime | Seconds
     """When the task finished. For an unfinished task, its last failure counts, or else its creation."""
     before: datetime | Seconds
