@@ -37,7 +37,10 @@ func (s *Store) SetGroup(ctx context.Context, queue, group string, limits GroupL
 	return fetch(ctx, s, post(groupsPath(queue)+":set", &v1.SetGroupRequest{Group: group, Limits: &wire}), readGroupInfo)
 }
 
-// PauseGroup stops the delivery of a group's tasks for the duration. If that is 0, it lasts until the group is resumed.
+// PauseGroup stops the delivery of a group's tasks for the duration.
+//
+// A duration of 0 pauses the group until [Store.ResumeGroup], however long that takes. So if you compute the duration,
+// as from a Retry-After header, pass max(duration, time.Millisecond). [ReleaseAndPauseGroup] needs no such guard.
 func (s *Store) PauseGroup(ctx context.Context, queue, group string, duration time.Duration) (GroupInfo, error) {
 	if duration != 0 {
 		duration = max(duration, time.Millisecond)

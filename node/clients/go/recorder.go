@@ -87,6 +87,7 @@ func (q Queue[P, R]) Recorded(r *Recorder) (tasks []NewTask[P]) {
 // the worker's handlers, without its delay, and is dead-lettered unless it completes. Read the outcomes with
 // [Store.Get], [Queue.Result] or [Store.Workflow].
 func (r *Recorder) RunAll(ctx context.Context, w *Worker) {
+	ctx = ContextWithStore(ctx, r.Store)
 	for task := r.next(); task != nil; task = r.next() {
 		a := &attempt{task: readTaskInfo(&task.Task)}
 		a.task.State, a.task.Attempts = StateRunning, 1

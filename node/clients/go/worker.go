@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -87,6 +88,27 @@ func (w *Worker) register(queue, kind string, h handler) {
 	w.handlers.add(queue, kind, h)
 }
 
+// Queues returns the sorted names of the queues that have a handler.
+func (w *Worker) Queues() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Sorted(maps.Keys(w.handlers))
+}
+
+type storeKey struct{}
+
+// StoreFromContext returns the store of the worker that runs a handler or middleware. In a test, that is the test's
+// store. For any other context, it returns nil.
+func StoreFromContext(ctx context.Context) *Store {
+	store, _ := ctx.Value(storeKey{}).(*Store)
+	return store
+}
+
+// ContextWithStore returns a context with a store for [StoreFromContext], to test a handler without a worker.
+func ContextWithStore(ctx context.Context, store *Store) context.Context {
+	return context.WithValue(ctx, storeKey{}, store)
+}
+
 // Run processes tasks until the context ends, and then shuts down: it stops claiming, waits for the running handlers
 // until the grace period is over, cancels the rest and releases their tasks. That takes at most 7 seconds longer than
 // the grace period. Handlers get the context's values, but not its cancellation.
@@ -106,7 +128,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer store.Close()
 	w.health.runs.Add(1)
 	defer w.health.runs.Add(-1)
-	return runEngine(ctx, store, w.config, handlers, &w.health)
+	return runEngine(ContextWithStore(ctx, w.store), store, w.config, handlers, &w.health)
 }
 
 func (c WorkerConfig) check(handlers routes) error {

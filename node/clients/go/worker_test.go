@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -182,4 +183,20 @@ func TestPrefetchFollowsThroughput(t *testing.T) {
 	p.ended = 100
 	p.resize(epoch.Add(200*time.Millisecond), time.Millisecond, false)
 	equal(t, p.capacity(10), 10)
+}
+
+func TestAHandlerGetsTheStoreOfItsWorkerOrRecorder(t *testing.T) {
+	ctx, store := setUp(t, Config{})
+	recorder := NewRecorder(Config{})
+	queue, worker := NewQueue[int, int]("q"), NewWorker(store, WorkerConfig{})
+	stores := []*Store{store, recorder.Store}
+	queue.Handle(worker, func(ctx context.Context, _ *Task[int]) (int, error) {
+		return slices.Index(stores, StoreFromContext(ctx)), nil
+	})
+	start(ctx, t, worker)
+	for want, store := range stores {
+		created := try(queue.Create(ctx, store, 1, Options{})).or(t)
+		recorder.RunAll(ctx, worker)
+		equal(t, try(queue.Result(ctx, store, created.ID)).or(t), want)
+	}
 }

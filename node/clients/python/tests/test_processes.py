@@ -142,3 +142,19 @@ def _is_gone(pid: int) -> bool:
     except ProcessLookupError:
         return True
     return False
+
+
+def test_handler_process_gets_the_store_of_its_worker(
+    store: Store, program: Callable[[str], WorkerProcess]
+) -> None:
+    program(f"""{HEAD}
+worker = Worker(processes=True, concurrency=1)
+if __name__ == "__mp_main__":
+    del os.environ["TASKSTORE_NAMESPACE"]
+
+@worker.handler("mail")
+def work(task: Task) -> int:
+    return task.store.add("sent")
+{TAIL}""")
+    assert [store.result(store.create("mail").id, 60) for _ in range(2)] == [1, 2]
+    assert [record.key for record in store.records()] == ["sent"]

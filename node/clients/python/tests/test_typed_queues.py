@@ -11,10 +11,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 from conftest import TIMEOUT
+from pydantic import BaseModel, Field
 from test_worker import running_worker
 
 from taskstore import Failure, Release, Store, StoreError, Task, TaskFailedError, TypedQueue, Worker
-from taskstore.testing import AsyncRecordingStore, RecordingStore, run_task, run_task_async
+from taskstore.testing import AsyncRecordingStore, RecordingStore, run_all, run_task, run_task_async
 
 DAY = date(2024, 2, 29)
 days = TypedQueue[date]("days", kind="day", priority=3, parse=date.fromisoformat, dump=date.isoformat)
@@ -147,3 +148,37 @@ def test_recorded_tasks_run_without_a_store(handler: Any) -> None:
         assert await run_task_async(worker, store.created[0]) == 2024
 
     asyncio.run(main())
+
+
+def test_pydantic_payloads_need_no_dump(store: Store) -> None:
+    class Trip(BaseModel):
+        first_day: date = Field(alias="firstDay")
+
+    trip, trips = Trip(firstDay=DAY), TypedQueue[Trip]("trips", parse=Trip.model_validate)
+    ids = [
+        trips.create(store, trip).id,
+        store.create("trips", trip).id,
+        store.create_workflow(trips.step(trip)),
+    ]
+    assert [store.get(one).payload for one in ids] == [{"firstDay": "2024-02-29"}] * 3
+    trips.set_schedule(store, "yearly", trip, cron="0 0 1 1 *")
+    store.put("trip", trip)
+    with pytest.raises(TypeError, match="date is not JSON serializable"):
+        store.create("trips", DAY)
+
+
+def test_both_clients_of_a_handler_reach_the_recording() -> None:
+    worker, store = Worker(), RecordingStore()
+
+    @worker.handler("first")
+    async def first(task: Task) -> None:
+        await task.async_store.create("second")
+
+    @worker.handler("second")
+    def second(task: Task) -> str:
+        return task.store.create("third").id
+
+    store.create("first")
+    run_all(worker, store)
+    assert [task.queue for task in store.created] == ["first", "second", "third"]
+    assert run_task(worker, store.created[1], store=store) == store.created[3].id

@@ -10,7 +10,18 @@ from typing import TYPE_CHECKING
 import pytest
 from conftest import LEASE, TIMEOUT, until
 
-from taskstore import AsyncStore, Failure, NewTask, Release, Store, StoreError, Task, TaskFailedError, Worker
+from taskstore import (
+    AsyncStore,
+    Delete,
+    Failure,
+    NewTask,
+    Release,
+    Store,
+    StoreError,
+    Task,
+    TaskFailedError,
+    Worker,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -335,3 +346,74 @@ def test_nothing_is_lost_when_worker_and_store_stop_and_start_again(own_member: 
     tasks = store.tasks("mail")
     assert {(task.state, task.abandonments) for task in tasks} == {("COMPLETED", 0)}
     store.close()
+
+
+@pytest.mark.parametrize("processes", [False, True])
+@pytest.mark.parametrize("daemon", [False, True])
+def test_worker_on_a_thread_outlives_the_main_thread(
+    store: Store, program: Callable[[str], WorkerProcess], *, daemon: bool, processes: bool
+) -> None:
+    store.write(Delete("started"), Delete("ended"))
+    worker = program(f"""{HEAD}
+import threading
+from taskstore import Store
+
+# Each new connection resolves the name.
+store = Store(os.environ["TASKSTORE_ENDPOINTS"].replace("127.0.0.1", "localhost"))
+worker = Worker(store, processes={processes}, concurrency=1)
+
+@worker.handler("mail")
+def work(task: Task) -> str:
+    store.put("started", True)
+    next(records for records in store.watch("ended") if records)
+    return "sent"
+
+@worker.handler("stop")
+async def stop(task: Task) -> None:
+    worker.stop()
+
+def after_main() -> None:
+    threading.main_thread().join()
+    store.put("ended", True)
+    if not {daemon}:
+        worker.run()
+
+if __name__ == "__main__":
+    if {daemon}:
+        threading.Thread(target=worker.run, daemon=True).start()
+        next(records for records in store.watch("started") if records)
+    threading.Thread(target=after_main).start()
+""")
+    task = store.get(store.create("mail").id, wait=60)
+    assert (task.state, task.abandonments) == ("COMPLETED", 0)
+    if not daemon:
+        store.create("stop")
+    assert (worker.wait(), worker.output.read_text()) == (0, "")
+
+
+@pytest.mark.parametrize("kind", [Store, AsyncStore])
+def test_handlers_get_the_store_of_their_worker(store: Store, kind: type[Store | AsyncStore]) -> None:
+    store.write(Delete("function"), Delete("coroutine"))
+    given = kind(store.settings.endpoints, namespace=store.settings.namespace)
+    worker = Worker(given)
+
+    @worker.handler("functions")
+    def function(task: Task) -> bool:
+        task.store.put("function", task.id)
+        return task.store is given
+
+    @worker.handler("coroutines")
+    async def coroutine(task: Task) -> bool:
+        await task.async_store.put("coroutine", task.id)
+        if isinstance(given, AsyncStore):
+            await given.close()
+        return task.async_store is given
+
+    with running_worker(worker):
+        results = [store.result(store.create(queue).id, TIMEOUT) for queue in ("functions", "coroutines")]
+    assert results == [kind is Store, kind is AsyncStore]
+    assert [record.key for record in store.records()] == ["coroutine", "function"]
+    if isinstance(given, Store):
+        given.close()
+    with pytest.raises(AttributeError, match="only a task that a worker passes"):
+        _ = store.tasks("functions")[0].store

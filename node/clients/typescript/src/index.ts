@@ -36,6 +36,13 @@ export {
 } from "./queue.js";
 export type { Created, NewTask, Task, TaskOptions } from "./task.js";
 export { TestStore, runAll, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
-export type { ContextMiddleware, Handler, HandlerContext, Middleware } from "./worker/handler.js";
+export type {
+  ContextMiddleware,
+  Handler,
+  HandlerContext,
+  Middleware,
+  WorkerContext,
+  WorkerHandler,
+} from "./worker/handler.js";
 export { Worker, type WorkerOptions } from "./worker/worker.js";
 export { chain, step, type Steps } from "./workflow.js";

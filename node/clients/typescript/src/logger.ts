@@ -19,9 +19,9 @@ export interface StructuredLogger {
 /** A `StructuredLogger` that may have a second parameter of its own. `console` and most logging libraries fit. */
 export interface Logger {
   warn<D>(message: string, ...none: None<D>): void;
-  warn<D>(message: string, fields?: Lenient<LogFields, D>): void;
+  warn<D>(message: string, fields?: Lenient<LogFields, D>, ...none: None<D>): void;
   error<D>(message: string, ...none: None<D>): void;
-  error<D>(message: string, fields?: Lenient<LogFields, D>): void;
+  error<D>(message: string, fields?: Lenient<LogFields, D>, ...none: None<D>): void;
 }
 
 export const consoleLogger: Logger = {

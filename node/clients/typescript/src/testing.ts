@@ -17,7 +17,7 @@ import {
   type Task,
   type TaskOptions,
 } from "./task.js";
-import { Attempt, type Handler } from "./worker/handler.js";
+import { Attempt, type WorkerHandler } from "./worker/handler.js";
 import { Worker } from "./worker/worker.js";
 import type { Steps } from "./workflow.js";
 
@@ -127,7 +127,7 @@ export interface HandlerOutcome<Result = unknown> {
  * it also uses its routing and middleware. The options set fields of the task, and `signal` aborts the handler.
  */
 export async function runHandler<P, R, I = P>(
-  handler: NoInfer<Handler<P, R>> | Worker,
+  handler: NoInfer<WorkerHandler<P, R>> | Worker,
   queue: (Queue<P, R> & Input<I>) | string,
   payload: NoInfer<I>,
   { signal, ...fields }: Partial<Omit<Task, "payload">> & CallOptions = {},
@@ -136,7 +136,7 @@ export async function runHandler<P, R, I = P>(
   const { body } = encodeTask(payload, withDefaults(defaultsOf(queue), { contentType: fields.contentType }));
   const task = Object.assign(decodeTask({ ...body, queue: nameOf(queue), state: "RUNNING", attempts: 1 }), fields);
   const reported: { progress?: string } = {};
-  const attempt = new Attempt((progress) => (reported.progress = progress));
+  const attempt = new Attempt(worker.store, (progress) => (reported.progress = progress));
   const abort = () => attempt.abort(signal?.reason);
   if (signal?.aborted) abort();
   signal?.addEventListener("abort", abort);
@@ -153,7 +153,7 @@ export async function runAll(worker: Worker, store: TestStore): Promise<void> {
   const { recording } = store;
   for (const json of recording.runnable()) {
     const task = decodeTask({ ...json, state: "RUNNING", attempts: 1 });
-    recording.settle(json, await new Attempt(() => undefined).run(worker.router.dispatch, task));
+    recording.settle(json, await new Attempt(store, () => undefined).run(worker.router.dispatch, task));
   }
 }
 

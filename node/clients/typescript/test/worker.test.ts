@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { test, type TestContext } from "node:test";
 import type { Worker as Thread } from "node:worker_threads";
-import { Failure, Worker, queue, type LogFields, type StoreError } from "../src/index.js";
+import { Failure, TestStore, Worker, queue, runAll, type LogFields, type StoreError } from "../src/index.js";
 import { zip } from "../src/protocol/batches.js";
 import { LEASE_MS, TIMEOUT_MS, connection, newStore, until } from "./member.js";
 
@@ -227,4 +227,15 @@ test("fake timers and a fake date affect neither the client nor the worker", { t
   assert.equal(await store.result("q", (await store.create("q", 1)).id), "done");
   assert.equal((await store.get("q", later.id)).state, "SCHEDULED");
   await worker.stop();
+});
+
+test("a handler gets the store of its worker, or of its test", async () => {
+  const [store, recorded] = [newStore(), new TestStore()];
+  const worker = new Worker(store).handle("q", (_, context) => [store, recorded].indexOf(context.store));
+  const serving = worker.serve();
+  assert.equal(await store.result("q", (await store.create("q", 1)).id), 0);
+  await Promise.all([worker.stop(), serving]);
+  const { id } = await recorded.create("q", 1);
+  await runAll(worker, recorded);
+  assert.equal(await recorded.result("q", id), 1);
 });

@@ -56,7 +56,7 @@ class DevStore(Store):
         """Like `drain`, inside an event loop."""
         # Applications create their worker at import, before this store exists.
         worker = copy.copy(worker)
-        worker._settings, worker._stop = self.settings, Future()
+        worker._store, worker._stop = self, Future()
         serving = asyncio.create_task(worker.serve())
         deadline = clock.monotonic() + timeout
         try:

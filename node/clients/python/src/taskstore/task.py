@@ -16,7 +16,6 @@ from .protocol.wire import (
     Seconds,
     content_type_of,
     encode,
-    encode_result,
     milliseconds,
     new_id,
     to_base64,
@@ -27,6 +26,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from typing_extensions import TypeVar, Unpack
+
+    from .client.store import AsyncStore, Store
+    from .worker.clients import HandlerClients
 
     Payload = TypeVar("Payload", default=Any)
 else:
@@ -71,8 +73,30 @@ class Created(NamedTuple):
         return cls(body["id"], int(body["revision"]), body["existed"])
 
 
+class _WithClients(TaskFields):
+    """The clients are not a dataclass field, so that `asdict` still returns plain data."""
+
+    __slots__ = ("_clients",)
+    _clients: HandlerClients
+
+    @property
+    def store(self) -> Store:
+        """In a handler, a client of the worker's store. In a test, that is the test's store."""
+        return self._handler_clients().blocking
+
+    @property
+    def async_store(self) -> AsyncStore:
+        """Like `store`, for a coroutine."""
+        return self._handler_clients().asynchronous
+
+    def _handler_clients(self) -> HandlerClients:
+        if not hasattr(self, "_clients"):
+            raise AttributeError("only a task that a worker passes to its handler has a store")
+        return self._clients
+
+
 @dataclass(slots=True, kw_only=True)
-class Task(TaskFields, Generic[Payload]):
+class Task(_WithClients, Generic[Payload]):
     """A task. Payload and result are present after a claim, or when requested.
 
     After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) for
@@ -109,7 +133,7 @@ class Complete:
     """The task succeeded. The result is a JSON value or bytes, up to 64 KiB."""
 
     def __init__(self, result: object = None) -> None:
-        self.result = encode_result(result)
+        self.result = encode(result)
         self.size = len(self.result)
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:

@@ -13,6 +13,7 @@ from .protocol.wire import content_type_of, decode
 from .recording import Recording
 from .task import Complete, NewTask, Outcome, Task
 from .worker import executors
+from .worker.clients import HandlerClients
 
 if TYPE_CHECKING:
     from .client.records import Create
@@ -76,51 +77,58 @@ def run_all(worker: Worker, store: RecordingStore | AsyncRecordingStore) -> None
     with `get`, `result` or `workflow`.
     """
     for task in store.recording.runnable():
-        store.recording.settle(task.id, _attempt(worker, task))
+        store.recording.settle(task.id, _attempt(worker, _claimed(task, store)))
 
 
 async def run_all_async(worker: Worker, store: RecordingStore | AsyncRecordingStore) -> None:
     """Like `run_all`, inside an event loop."""
     for task in store.recording.runnable():
-        store.recording.settle(task.id, await _attempt_async(worker, task))
+        store.recording.settle(task.id, await _attempt_async(worker, _claimed(task, store)))
 
 
-def run_task(worker: Worker, task: Task) -> Any:
+def run_task(worker: Worker, task: Task, *, store: Store | AsyncStore | None = None) -> Any:
     """Run one attempt in the worker's handler for this task, on the calling thread.
 
     Return the result as a producer would read it, or raise the `Failure` or `Release` that settles it.
+    `store` replaces the worker's store as `task.store`.
     """
-    return _unwrap(task, _attempt(worker, task))
+    return _unwrap(task, _attempt(worker, _claimed(task, store or worker._store)))
 
 
-async def run_task_async(worker: Worker, task: Task) -> Any:
+async def run_task_async(worker: Worker, task: Task, *, store: Store | AsyncStore | None = None) -> Any:
     """Like `run_task`, inside an event loop."""
-    return _unwrap(task, await _attempt_async(worker, task))
+    return _unwrap(task, await _attempt_async(worker, _claimed(task, store or worker._store)))
 
 
 def _attempt(worker: Worker, task: Task) -> Outcome:
-    handler = _handler_for(worker, task)
+    handler = worker.handler_for(task)
     if inspect.iscoroutinefunction(handler):
         return asyncio.run(_attempt_async(worker, task))
-    return executors.run_handler(handler, _claimed(task))
+    return executors.run_handler(handler, task)
 
 
 async def _attempt_async(worker: Worker, task: Task) -> Outcome:
-    handler = _handler_for(worker, task)
+    handler = worker.handler_for(task)
     if not inspect.iscoroutinefunction(handler):
         return await asyncio.to_thread(_attempt, worker, task)
-    run = executors.run_on_loop(asyncio.get_running_loop(), handler, _claimed(task))
+    run = executors.run_on_loop(asyncio.get_running_loop(), handler, task)
     return await asyncio.wrap_future(run.ended)
 
 
-def _handler_for(worker: Worker, task: Task | NewTask) -> executors.Handler:
+def _claimed(task: Task | NewTask, store: Store | AsyncStore) -> Task:
     if isinstance(task, NewTask):
         raise TypeError("a NewTask has no queue: create it in a RecordingStore, and pass `store.created[0]`")
-    return worker.handler_for(task)
-
-
-def _claimed(task: Task) -> Task:
-    return replace(task, state="RUNNING", attempts=task.attempts or 1)
+    task = replace(task, state="RUNNING", attempts=task.attempts or 1)
+    task._clients = clients = HandlerClients(store)
+    if isinstance(store, _Recorder):
+        # The client of the other kind must not reach a real store.
+        other = AsyncRecordingStore() if isinstance(store, Store) else RecordingStore()
+        other.recording = store.recording
+        if isinstance(other, Store):
+            clients.blocking = other
+        else:
+            clients.asynchronous = other
+    return task
 
 
 def _unwrap(task: Task, outcome: Outcome) -> Any:

@@ -1,9 +1,9 @@
 import { Worker as Thread } from "node:worker_threads";
+import type { Store } from "../client/store.js";
 import { clearInterval, clearTimeout, performance, setImmediate, setInterval, setTimeout } from "../clock.js";
 import { StoreError } from "../errors.js";
 import { RELEASE, type Settle } from "../outcome.js";
 import { decodeClaimed, type ClaimedJson } from "../task.js";
-import type { Transport } from "../transport/transport.js";
 import { Attempt } from "./handler.js";
 import { take, type Command, type Report, type ThreadData, type Ticket } from "./messages.js";
 import { GroupPauses } from "./pauses.js";
@@ -56,12 +56,12 @@ export class Engine {
   #healthyAt = -Infinity;
 
   constructor(
-    private readonly transport: Transport,
+    private readonly store: Store,
     private readonly router: Router,
     private readonly options: EngineOptions,
   ) {
     this.#weights = new QueueWeights(router.queues());
-    const { settings, incarnation } = transport;
+    const { settings, incarnation } = store.transport;
     const workerData: ThreadData = { ...options, settings, incarnation };
     // The application's flags and preloaded modules are not meant for this thread.
     this.#thread = new Thread(THREAD_SOURCE, { eval: true, workerData, execArgv: [], env: {} });
@@ -137,8 +137,8 @@ export class Engine {
         break;
       case "log":
         // A console would print an `undefined` argument.
-        if (report.fields) this.transport.logger[report.level](report.message, report.fields);
-        else this.transport.logger[report.level](report.message);
+        if (report.fields) this.store.transport.logger[report.level](report.message, report.fields);
+        else this.store.transport.logger[report.level](report.message);
         break;
       case "failed":
         this.#error = new StoreError(report.reason, report.detail, report.facts);
@@ -187,7 +187,7 @@ export class Engine {
   }
 
   async #run({ json, ticket }: Waiting): Promise<void> {
-    const attempt = new Attempt((progress) => this.#send({ type: "progress", ticket, progress }));
+    const attempt = new Attempt(this.store, (progress) => this.#send({ type: "progress", ticket, progress }));
     this.#running.set(ticket, attempt);
     const outcome = await attempt.run(this.router.dispatch, decodeClaimed(json));
     if (this.#isBusy) this.#healthyAt = performance.now();

@@ -1,3 +1,4 @@
+import type { Store } from "../client/store.js";
 import { describe, errorInfo, isError } from "../error-info.js";
 import type { Lenient, None } from "../lenient.js";
 import { Failure, RELEASE, Release, encodeOutcome, type Settle } from "../outcome.js";
@@ -11,27 +12,44 @@ export interface HandlerContext {
   readonly setProgress: (progress: string) => void;
 }
 
+/** The context that a worker passes. A handler that needs no store is easier to call with a `HandlerContext`. */
+export interface WorkerContext extends HandlerContext {
+  /** The worker's store. In a test, that is the test's store. */
+  readonly store: Store;
+}
+
 /** Processes a task. What it returns is the task's result, and what it throws fails the attempt. */
-export type Handler<Payload = unknown, Result = unknown> = (
+export type Handler<Payload = unknown, Result = unknown, Context = HandlerContext> = (
   task: Task<Payload, Result>,
-  context: HandlerContext,
+  context: Context,
 ) => Result | Promise<Result>;
+
+/** A handler that may use its worker's store. */
+export type WorkerHandler<Payload = unknown, Result = unknown> = Handler<Payload, Result, WorkerContext>;
 
 /** Wraps every attempt, for tracing or metrics. `next` runs the handler. A caller may omit `context`. */
 export interface Middleware {
   <D>(task: Task, next: () => Promise<unknown>, ...none: None<D>): Promise<unknown>;
-  <D>(task: Task, next: () => Promise<unknown>, context: Lenient<HandlerContext, D>): Promise<unknown>;
+  <D>(
+    task: Task,
+    next: () => Promise<unknown>,
+    context: Lenient<HandlerContext, D>,
+    ...none: None<D>
+  ): Promise<unknown>;
 }
 
 /** `Middleware` whose callers must pass the context. */
 export type ContextMiddleware = (task: Task, next: () => Promise<unknown>, context: HandlerContext) => Promise<unknown>;
 
 /** One run of a handler. */
-export class Attempt implements HandlerContext {
+export class Attempt implements WorkerContext {
   /** Created on demand, as many handlers never look at the signal. */
   #controller?: AbortController;
 
-  constructor(private readonly onProgress: (progress: string) => void) {}
+  constructor(
+    readonly store: Store,
+    private readonly onProgress: (progress: string) => void,
+  ) {}
 
   get signal(): AbortSignal {
     return (this.#controller ??= new AbortController()).signal;
@@ -50,7 +68,7 @@ export class Attempt implements HandlerContext {
   }
 
   /** Runs the handler and returns its outcome. */
-  async run(handler: Handler, task: Task): Promise<Settle> {
+  async run(handler: WorkerHandler, task: Task): Promise<Settle> {
     let result;
     try {
       result = await handler(task, this);

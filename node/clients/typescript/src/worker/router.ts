@@ -5,12 +5,12 @@ import { CLAIM_QUEUES_MAX } from "../protocol/v1.js";
 import { defaultsOf, hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
 import { withJson } from "../protocol/codec.js";
 import type { Task } from "../task.js";
-import type { Handler, Middleware } from "./handler.js";
+import type { Middleware, WorkerHandler } from "./handler.js";
 
 /** Finds a task's handler by its queue and kind. */
 export class Router {
   /** The fallback of a queue has the kind "". */
-  readonly #queues = new Map<string, { weight?: number; byKind: Map<string, Handler> }>();
+  readonly #queues = new Map<string, { weight?: number; byKind: Map<string, WorkerHandler> }>();
 
   constructor(
     private readonly middleware?: Middleware,
@@ -18,10 +18,10 @@ export class Router {
     private readonly failUnknownKinds = false,
   ) {}
 
-  add(queue: QueueRef, handler: Handler, weight?: number): void {
+  add(queue: QueueRef, handler: WorkerHandler, weight?: number): void {
     const [name, kind] = [nameOf(queue), defaultsOf(queue).kind ?? ""];
     const known = this.#queues.get(name);
-    const byKind = known?.byKind ?? new Map<string, Handler>();
+    const byKind = known?.byKind ?? new Map<string, WorkerHandler>();
     if (byKind.has(kind)) throw new Error(`queue ${name} already has a handler${kind && ` for kind "${kind}"`}`);
     if (!known && this.#queues.size === CLAIM_QUEUES_MAX) {
       throw new RangeError(`a worker can serve at most ${CLAIM_QUEUES_MAX} queues`);
@@ -30,7 +30,7 @@ export class Router {
       if (!(weight > 0 && weight < Infinity)) throw new RangeError(`weight must be greater than 0, got ${weight}`);
       if (known?.weight && known.weight !== weight) throw new Error(`queue ${name} already has weight ${known.weight}`);
     }
-    const checked: Handler = hasSchema(queue)
+    const checked: WorkerHandler = hasSchema(queue)
       ? async (task, context) => handler(withJson({ ...task, payload: await validate(queue, task.payload) }), context)
       : handler;
     this.#queues.set(name, { weight: weight ?? known?.weight, byKind: byKind.set(kind, checked) });
@@ -41,7 +41,7 @@ export class Router {
   }
 
   /** Runs a task's handler inside the middleware. */
-  readonly dispatch: Handler = (task, context) => {
+  readonly dispatch: WorkerHandler = (task, context) => {
     const byKind = this.#queues.get(task.queue)?.byKind;
     const handler = byKind?.get(task.kind) ?? byKind?.get("") ?? (() => this.#unhandled(task));
     const { middleware } = this;

@@ -4,7 +4,7 @@ import { Store } from "../client/store.js";
 import { CLAIM_LEASE_MS_MAX, CLAIM_WORKER_BYTES_MAX } from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import { Engine, type EngineOptions } from "./engine.js";
-import type { Handler, Middleware } from "./handler.js";
+import type { Middleware, WorkerHandler } from "./handler.js";
 import { Router } from "./router.js";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
@@ -29,7 +29,8 @@ export interface WorkerOptions {
 
 /** Claims tasks and calls a handler for each. A thread renews the leases, so handlers may block the event loop. */
 export class Worker {
-  readonly #store: Store;
+  /** @internal */
+  readonly store: Store;
   readonly #options: EngineOptions;
   /** @internal */
   readonly router: Router;
@@ -38,7 +39,7 @@ export class Worker {
   constructor(store = new Store(), options: WorkerOptions = {}) {
     const { concurrency = 10, leaseMs = 0, graceMs = 25_000, blockedMaxMs = 300_000, name = defaultName() } = options;
     const { read } = new TextEncoder().encodeInto(name, new Uint8Array(CLAIM_WORKER_BYTES_MAX));
-    this.#store = store;
+    this.store = store;
     this.router = new Router(options.middleware, store.transport.logger, options.failUnknownKinds);
     this.#options = {
       concurrency: Math.floor(within("concurrency", concurrency, 1, 1_000_000)),
@@ -54,9 +55,13 @@ export class Worker {
    *
    * Queues share the worker by weight: while both have tasks, a weight of 3 gets three times as many as 1.
    */
-  handle<P, R>(queue: QueueRef<P, R>, handler: NoInfer<Handler<P, R>>, { weight }: { weight?: number } = {}): this {
+  handle<P, R>(
+    queue: QueueRef<P, R>,
+    handler: NoInfer<WorkerHandler<P, R>>,
+    { weight }: { weight?: number } = {},
+  ): this {
     if (this.#engine) throw new Error("handlers must be registered before the worker runs");
-    this.router.add(queue, handler as Handler, weight);
+    this.router.add(queue, handler as WorkerHandler, weight);
     return this;
   }
 
@@ -88,7 +93,7 @@ export class Worker {
     if (this.#engine) throw new Error("the worker is already running");
     if (this.router.queues().length === 0)
       throw new Error("the worker has no handler: call worker.handle(queue, handler)");
-    this.#engine = new Engine(this.#store.transport, this.router, this.#options);
+    this.#engine = new Engine(this.store, this.router, this.#options);
     try {
       await this.#engine.done;
     } finally {

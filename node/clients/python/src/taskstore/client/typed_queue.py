@@ -38,8 +38,8 @@ class TypedQueue(Generic[Payload, Result]):
 
     `dump` converts a payload to a JSON value or bytes. `parse` converts it back, and raises if it is invalid.
     It runs before the handler, and on each new payload after a JSON round trip. A worker with `processes`
-    needs it to be picklable. `dump_result` and `parse_result` do the same for results, except that a pydantic
-    model needs no `dump_result`.
+    needs it to be picklable. `dump_result` and `parse_result` do the same for results. A pydantic model
+    needs neither `dump` nor `dump_result`.
     """
 
     if not TYPE_CHECKING:

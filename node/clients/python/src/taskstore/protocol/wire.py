@@ -33,11 +33,21 @@ class FailedAttempt(NamedTuple):
 
 
 def encode(value: object) -> bytes:
-    """Encode a payload: bytes unchanged, None as empty, and anything else as JSON."""
+    """Encode a payload: bytes unchanged, None as empty, and anything else as JSON.
+
+    That includes pydantic models, and the responses of this package's calls.
+    """
     if value is None:
         return b""
     if isinstance(value, BINARY_TYPES):
         return bytes(value)
+    try:
+        return _encode_json(value)
+    except TypeError:
+        return _encode_json(_to_plain(value, is_ours=False))
+
+
+def _encode_json(value: object) -> bytes:
     try:
         return _to_json(value).encode()
     except UnicodeEncodeError:
@@ -45,12 +55,7 @@ def encode(value: object) -> bytes:
         return _to_ascii(value).encode()
 
 
-def encode_result(value: object) -> bytes:
-    """Like `encode`, but also for pydantic models, and for the responses of this package's calls."""
-    try:
-        return encode(value)
-    except TypeError:
-        return encode(_to_plain(value, is_ours=False))
+encode_result = encode
 
 
 def _to_plain(value: Any, *, is_ours: bool) -> object:

@@ -9,6 +9,7 @@ import os
 import pickle
 import signal
 import socket
+import sys
 import threading
 from collections import deque
 from contextlib import contextmanager, suppress
@@ -30,6 +31,7 @@ CLEANUP_SECONDS = 5.0
 """How long a cancelled handler may clean up before its process is killed."""
 PREFETCH_SECONDS = 0.01
 """A process prefetches the tasks that it is expected to start within this time."""
+_MAIN_FILE = getattr(sys.modules.get("__main__"), "__file__", None)
 
 
 @dataclass(eq=False, slots=True)
@@ -68,6 +70,9 @@ class Process(asyncio.Protocol):
     def start(self) -> None:
         """Start the process, and wait until it has imported the application."""
         with _signals_blocked():
+            if _MAIN_FILE:
+                # The process finds the handlers by this name, which Python deletes when the main thread ends.
+                vars(sys.modules["__main__"]).setdefault("__file__", _MAIN_FILE)
             self._process.start()
         threading.Thread(target=self._watch, daemon=True).start()
         self._child_sockets[0].close()

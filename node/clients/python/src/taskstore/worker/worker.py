@@ -10,7 +10,6 @@ import signal
 import socket
 import threading
 from concurrent.futures import Future
-from contextlib import suppress
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
@@ -20,14 +19,16 @@ from taskstore.client.typed_queue import TypedQueue
 from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.v1 import CLAIM_WORKER_BYTES_MAX
 
+from .clients import HandlerClients
 from .engine import Engine, Options
 from .executors import Handler, ThreadPool, run_on_loop
+from .loops import run_in_background, run_loop
 from .process_pool import ProcessPool
 from .router import Middleware, Router
 from .weights import QueueWeights
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
     from types import FrameType
 
     from taskstore.task import Task
@@ -85,7 +86,7 @@ class Worker:
         fail_unknown_kinds: bool = False,
         keep_context: bool = False,
     ) -> None:
-        self._settings = (store or Store()).settings
+        self._store = store or Store()
         self._processes = processes
         worker_name = (name or "").encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
         self._options = Options(
@@ -143,6 +144,8 @@ class Worker:
 
         With `processes`, the whole process group may be signalled, as systemd does. Subprocesses that
         handlers have started then get the signal too.
+
+        On another thread, it runs until `stop`. On a daemon thread, it also shuts down when the program ends.
         """
         is_main = threading.current_thread() is threading.main_thread()  # Other threads get no signals.
         numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
@@ -155,7 +158,7 @@ class Worker:
         for number in before:
             signal.signal(number, stop)
         try:
-            _run(self.serve())
+            run_loop(self.serve())
         finally:
             for number, handler in before.items():
                 signal.signal(number, handler or signal.SIG_DFL)
@@ -181,13 +184,16 @@ class Worker:
             # Fail at startup if a handler cannot be pickled, rather than on every task.
             pickle.dumps(functions)
 
+        clients = HandlerClients(self._store)
+
         def start(task: Task) -> Execution:
+            task._clients = clients
             handler = self.handler_for(task)
             if inspect.iscoroutinefunction(handler):
                 return run_on_loop(loop, handler, task)
             return pool.run(handler, task)
 
-        store = AsyncStore(**asdict(self._settings), deadline=DEADLINE_SECONDS)
+        store = AsyncStore(**asdict(self._store.settings), deadline=DEADLINE_SECONDS)
         # The event loop starts coroutines immediately, so queuing would exceed the concurrency limit.
         queued = pool.queued if len(functions) == len(handlers) else 0
         options = replace(self._options, queued=queued, name=self._options.name or default_name())
@@ -203,7 +209,7 @@ class Worker:
             finally:
                 pool.close()
 
-        working = loop.run_in_executor(None, lambda: asyncio.run(work()))
+        working = asyncio.wrap_future(run_in_background(work, self.stop))
         try:
             await asyncio.shield(working)
         except asyncio.CancelledError:
@@ -212,24 +218,4 @@ class Worker:
             raise
         finally:
             self._stop, self._engine = Future(), None
-
-
-def _run(main: Coroutine[None, None, None]) -> None:
-    """Like `asyncio.run`, except that sys.exit() in a task that a handler started does not stop the loop."""
-    loop = asyncio.new_event_loop()
-    asyncio.set_event_loop(loop)
-    try:
-        working = loop.create_task(main)
-        while not working.done():
-            with suppress(SystemExit):
-                loop.run_until_complete(working)
-        working.result()
-    finally:
-        if left := asyncio.all_tasks(loop):
-            for one in left:
-                one.cancel()
-            loop.run_until_complete(asyncio.wait(left))
-        loop.run_until_complete(loop.shutdown_asyncgens())
-        loop.run_until_complete(loop.shutdown_default_executor())
-        asyncio.set_event_loop(None)
-        loop.close()
+            await clients.close()
