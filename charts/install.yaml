@@ -1049,6 +1049,15 @@ spec:
                   type: object
                 maxItems: 8
                 type: array
+              members:
+                description: |-
+                  Number of voting members in sidecar mode: 1, 3, 5 or 7. The remaining `replicas` are app pods, which run
+                  `template` without a member in the Deployment `NAME-app`. The members' pods keep running if `replicas` is lower.
+                  Optional. Mutable, but it can be removed only while `replicas` equals it.
+                format: int32
+                maximum: 7
+                minimum: 0
+                type: integer
               paused:
                 default: false
                 description: |-
@@ -1203,9 +1212,10 @@ spec:
                 description: |-
                   Number of voting members: 1, 3, 5 or 7. A single replica tolerates no failure and has no PodDisruptionBudget.
                   New members join as learners and are promoted together. `storage.whenScaled` controls what happens to the
-                  volumes of removed members. Defaults to 3. Mutable.
+                  volumes of removed members. With `members`, this is instead the number of pods that run your app, which can be
+                  any number and which an autoscaler can set. Defaults to 3. Mutable.
                 format: int32
-                maximum: 7
+                maximum: 2147483647
                 minimum: 0
                 type: integer
               resources:
@@ -2154,8 +2164,8 @@ spec:
                 type: object
               template:
                 description: |-
-                  Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. They run
-                  once per member and cannot be scaled separately. Changes trigger a rolling update.
+                  Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. To run
+                  them in more pods than there are members, set `members`. Changes trigger a rolling update.
                 properties:
                   metadata:
                     description: Labels and annotations of the pods.
@@ -2247,11 +2257,20 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
-              message: 'replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it'
-              rule: self.replicas in [0, 1, 3, 5, 7]
+              message: 'replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it; to scale an app in sidecar mode freely, set spec.members'
+              rule: has(self.members) || self.replicas in [0, 1, 3, 5, 7]
             - fieldPath: .replicas
               message: 'replicas must not be 0: to stop all members and keep their volumes, set spec.hibernated to true'
-              rule: self.replicas != 0
+              rule: has(self.members) || self.replicas != 0
+            - fieldPath: .members
+              message: 'members must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it'
+              rule: '!has(self.members) || self.members in [1, 3, 5, 7]'
+            - fieldPath: .members
+              message: 'members requires template: outside sidecar mode, replicas is the number of members'
+              rule: '!has(self.members) || has(self.template)'
+            - fieldPath: .members
+              message: 'members can be removed only while replicas equals it, because replicas then sets the number of voters: remove the autoscaler first'
+              rule: has(self.members) || !has(oldSelf.members) || self.replicas == oldSelf.members
             - fieldPath: .storage.logBudget
               message: 'storage.logBudget must be a quantity of at least 256Mi: a member''s log needs four segments of 64Mi'
               rule: isQuantity(string(self.storage.logBudget)) && quantity(string(self.storage.logBudget)).compareTo(quantity('256Mi')) >= 0
@@ -2347,6 +2366,25 @@ spec:
               observedGeneration: -1
             description: Observed state of the cluster.
             properties:
+              appPods:
+                description: The pods that run the app without a member. Only with `spec.members`.
+                properties:
+                  readyReplicas:
+                    description: Number of app pods that are Ready.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483647
+                    type: integer
+                  replicas:
+                    description: Number of app pods that exist and are not terminating.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483647
+                    type: integer
+                required:
+                - readyReplicas
+                - replicas
+                type: object
               autoscaling:
                 description: The sizes that autoscaling has chosen. Not set while those of the spec are in effect.
                 properties:
@@ -3299,7 +3337,7 @@ spec:
                 type: object
               readyReplicas:
                 default: 0
-                description: Number of voters whose pod is Ready.
+                description: Number of voters whose pod is Ready, plus the app pods that are Ready.
                 format: int32
                 maximum: 2147483647
                 minimum: -2147483647
@@ -3406,7 +3444,7 @@ spec:
                 type: object
               replicas:
                 default: 0
-                description: Number of voters in the committed configuration.
+                description: Number of voters in the committed configuration, plus the app pods.
                 format: int32
                 maximum: 2147483647
                 minimum: -2147483647
@@ -3519,7 +3557,7 @@ spec:
                 - tasks
                 type: object
               selector:
-                description: Label selector of the members' pods, for the scale subresource.
+                description: Label selector of the members' pods and the app pods, for the scale subresource.
                 maxLength: 512
                 type: string
               spreadFailedAt:
@@ -5227,6 +5265,10 @@ rules:
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch, delete]
+  # The app pods of a cluster with spec.members.
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, list, watch, create, update, patch, delete]
   # Each cluster's PodDisruptionBudget.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]

@@ -154,10 +154,18 @@ use crate::time::TIME_PATTERN;
 pub struct TaskStoreClusterSpec {
     /// Number of voting members: 1, 3, 5 or 7. A single replica tolerates no failure and has no PodDisruptionBudget.
     /// New members join as learners and are promoted together. `storage.whenScaled` controls what happens to the
-    /// volumes of removed members. Defaults to 3. Mutable.
+    /// volumes of removed members. With `members`, this is instead the number of pods that run your app, which can be
+    /// any number and which an autoscaler can set. Defaults to 3. Mutable.
     #[serde(default = "default_replicas")]
-    #[schemars(range(min = 0, max = 7))]
+    #[schemars(range(min = 0))]
     pub replicas: i32,
+
+    /// Number of voting members in sidecar mode: 1, 3, 5 or 7. The remaining `replicas` are app pods, which run
+    /// `template` without a member in the Deployment `NAME-app`. The members' pods keep running if `replicas` is lower.
+    /// Optional. Mutable, but it can be removed only while `replicas` equals it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 7))]
+    pub members: Option<i32>,
 
     /// Container image of the members. Defaults to the image configured in the operator. Upgrading the operator does
     /// not restart running members, and a lost pod returns with its last image, so set this field to upgrade them.
@@ -297,8 +305,8 @@ pub struct TaskStoreClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupPolicy>,
 
-    /// Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. They run
-    /// once per member and cannot be scaled separately. Changes trigger a rolling update.
+    /// Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. To run
+    /// them in more pods than there are members, set `members`. Changes trigger a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 
@@ -310,10 +318,23 @@ pub struct TaskStoreClusterSpec {
     pub restored_by: Option<String>,
 }
 
+impl TaskStoreClusterSpec {
+    /// The desired number of voters. With `members`, `replicas` belongs to an autoscaler and says nothing about them.
+    pub fn voters(&self) -> i32 {
+        self.members.unwrap_or(self.replicas)
+    }
+
+    /// The desired number of pods without a member. `None` without `members`.
+    pub fn app_pods(&self) -> Option<i32> {
+        Some(self.replicas.saturating_sub(self.members?).max(0))
+    }
+}
+
 impl Default for TaskStoreClusterSpec {
     fn default() -> Self {
         Self {
             replicas: default_replicas(),
+            members: None,
             image: None,
             feature_level: None,
             image_pull_policy: ImagePullPolicy::default(),

@@ -103,8 +103,12 @@ string_enum! {
         CannotCommit,
         /// There is a leader, but too few pods are Ready for the Service.
         MembersNotReady,
-        /// In sidecar mode, app containers are not Ready, so the Service sends no clients to their pods.
+        /// In sidecar mode, app containers are not Ready, or their rolling update has stopped.
         AppNotReady,
+        /// Kubernetes cannot create app pods, for example because of a quota.
+        AppPodsRejected,
+        /// The operator may not read or write the Deployment of the app pods.
+        DeploymentRejected,
         /// The spec is invalid. The members keep running with the last valid spec.
         InvalidSpec,
         /// The object is being deleted.
@@ -467,7 +471,8 @@ impl Reason {
             | RestoreRefused | PredecessorAmbiguous | PredecessorUnusable | PredecessorAlive
             | Superseded | LogUnreadable | AnotherSuccessor | AppNotReady | NothingToReplaceFrom
             | WaitingForAcknowledgement | MemberTooOld | VolumeRetired | VolumeGrowthRefused
-            | OperationOverdue | ImageUnavailable | ItemsRejected | ReplayCrashes | StopBeforeRejected => true,
+            | OperationOverdue | ImageUnavailable | ItemsRejected | ReplayCrashes | StopBeforeRejected
+            | DeploymentRejected => true,
             Serving | NotInitialized | NoLeader | MembersNotReady | Deleting | Hibernated | QuorumAlive
             | QuorumLost | NotObserved | Settled | Bootstrapping | Adopting | ScalingOut | ScalingIn
             | Replacing | Hibernating | RollingOut | Recovering | Restoring | Resizing | Healing
@@ -491,7 +496,7 @@ impl Reason {
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
             | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped
             | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled | StatesDiffer
-            | CannotCommit | ZoneHoldsQuorum => false,
+            | CannotCommit | ZoneHoldsQuorum | AppPodsRejected => false,
         }
     }
 }

@@ -68,6 +68,7 @@ pub mod label {
     pub const TRUE: &str = "true";
     pub const APP_NAME_VALUE: &str = "taskstore";
     pub const COMPONENT_MEMBER: &str = "member";
+    pub const COMPONENT_APP: &str = "app";
     pub const COMPONENT_DRILL: &str = "drill";
     pub const MANAGED_BY_VALUE: &str = "taskstore-operator";
 }
@@ -105,6 +106,12 @@ pub mod annotation {
     pub const APP_IMAGES: &str = "taskstore.dev/app-images";
     /// On a pod: comma-separated IDs of the user's containers that an image update replaces.
     pub const REPLACED_APP_CONTAINERS: &str = "taskstore.dev/replaced-app-containers";
+    /// On the app pods' Deployment: its generation when the template was last written. Scaling raises the generation too.
+    pub const TEMPLATE_GENERATION: &str = "taskstore.dev/template-generation";
+    /// `true` on that Deployment if the pods that its last rolling update replaces have no valid token.
+    pub const ADDS_TOKEN: &str = "taskstore.dev/adds-token";
+    /// `true` on the client Service while the operator, and not a user, has set `publishNotReadyAddresses`.
+    pub const PUBLISHES_UNREADY: &str = "taskstore.dev/publishes-unready";
     /// On a pod: lets the cluster autoscaler evict it. Otherwise it never removes a node that runs a pod of an unknown
     /// controller.
     pub const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
@@ -213,6 +220,11 @@ pub fn disruption_budget(cluster: &str) -> String {
     cluster.to_owned()
 }
 
+/// The Deployment of the pods that run the app without a member.
+pub fn app_deployment(cluster: &str) -> String {
+    format!("{cluster}-app")
+}
+
 pub fn service_account(cluster: &str) -> String {
     format!("{cluster}-members")
 }
@@ -253,6 +265,19 @@ pub fn pod_selector(cluster: &str) -> String {
         label::COMPONENT_MEMBER,
         label::CLUSTER
     )
+}
+
+/// Selects every pod that runs the app, as in `status.selector` with `spec.members`.
+pub fn all_pods_selector(cluster: &str) -> String {
+    let (member, app) = (label::COMPONENT_MEMBER, label::COMPONENT_APP);
+    let (component, key) = (label::APP_COMPONENT, label::CLUSTER);
+    format!("{component} in ({member},{app}),{key}={cluster}")
+}
+
+/// Narrows a label selector. There may be many app pods, and the operator needs only their Deployment.
+pub fn without_app_pods(selector: &str) -> String {
+    let (component, app) = (label::APP_COMPONENT, label::COMPONENT_APP);
+    format!("{selector},{component}!={app}")
 }
 
 /// Deterministic, so that two operators cannot create two backups for one run.

@@ -123,20 +123,33 @@ pub struct TaskStoreClusterStatus {
     /// Values for the columns of `kubectl get`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
-    /// Label selector of the members' pods, for the scale subresource.
+    /// Label selector of the members' pods and the app pods, for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub selector: Option<String>,
-    /// Number of voters in the committed configuration.
+    /// Number of voters in the committed configuration, plus the app pods.
     #[serde(default)]
     pub replicas: i32,
-    /// Number of voters whose pod is Ready.
+    /// Number of voters whose pod is Ready, plus the app pods that are Ready.
     #[serde(default)]
     pub ready_replicas: i32,
+    /// The pods that run the app without a member. Only with `spec.members`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_pods: Option<AppPodCounts>,
     /// Current conditions of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The share of app pods in `replicas` and `readyReplicas`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppPodCounts {
+    /// Number of app pods that exist and are not terminating.
+    pub replicas: i32,
+    /// Number of app pods that are Ready.
+    pub ready_replicas: i32,
 }
 
 /// An upgrade that can still be reverted.

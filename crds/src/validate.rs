@@ -145,16 +145,42 @@ pub const RULES: &[Rule] = &[
     Rule {
         scope: Scope::Spec,
         field: "spec.replicas",
-        cel: "self.replicas in [0, 1, 3, 5, 7]",
-        message: "replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it",
-        is_valid: |new, _| [0, 1, 3, 5, 7].contains(&new.spec.replicas),
+        cel: "has(self.members) || self.replicas in [0, 1, 3, 5, 7]",
+        message: "replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it; to scale an app in sidecar mode freely, set spec.members",
+        is_valid: |new, _| {
+            new.spec.members.is_some() || [0, 1, 3, 5, 7].contains(&new.spec.replicas)
+        },
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.replicas",
-        cel: "self.replicas != 0",
+        cel: "has(self.members) || self.replicas != 0",
         message: "replicas must not be 0: to stop all members and keep their volumes, set spec.hibernated to true",
-        is_valid: |new, _| new.spec.replicas != 0,
+        is_valid: |new, _| new.spec.members.is_some() || new.spec.replicas != 0,
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.members",
+        cel: "!has(self.members) || self.members in [1, 3, 5, 7]",
+        message: "members must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it",
+        is_valid: |new, _| new.spec.members.is_none_or(|it| [1, 3, 5, 7].contains(&it)),
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.members",
+        cel: "!has(self.members) || has(self.template)",
+        message: "members requires template: outside sidecar mode, replicas is the number of members",
+        is_valid: |new, _| new.spec.members.is_none() || new.spec.template.is_some(),
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.members",
+        cel: "has(self.members) || !has(oldSelf.members) || self.replicas == oldSelf.members",
+        message: "members can be removed only while replicas equals it, because replicas then sets the number of voters: remove the autoscaler first",
+        is_valid: |new, old| {
+            let before = old.and_then(|old| old.spec.members);
+            new.spec.members.is_some() || before.is_none_or(|it| it == new.spec.replicas)
+        },
     },
     Rule {
         scope: Scope::Spec,

@@ -187,8 +187,8 @@ fn default_status_serializes_only_the_replica_counts() {
 fn examples_are_valid_and_have_no_unknown_fields() {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
     let mut seen = 0;
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
+    let paths = std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
+    for path in paths.filter(|path| path.is_file()) {
         let text = std::fs::read_to_string(&path).unwrap();
         let raw: Value = serde_norway::from_str(&text).unwrap();
         let read = if raw["kind"] == "TaskStoreRestore" {

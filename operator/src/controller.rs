@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crds::TaskStoreCluster;
-use crds::names::label;
+use crds::names::{self, label};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
 use kube::runtime::controller::{Action as Requeue, Config, Error as ControllerError, applier};
@@ -185,6 +185,7 @@ impl Watches<'_> {
             services: self.ours(true),
             accounts: self.ours(true),
             config_maps: self.ours(false),
+            deployments: self.ours(false),
             budgets: self.ours(true),
             backups: self.cache(self.events(watch_config()), Arc::new, true),
             restores: self.cache(self.events(watch_config()), Arc::new, true),
@@ -213,7 +214,8 @@ impl Watches<'_> {
     }
 
     fn ours<K: ClusterObject + Namespaced>(&mut self, is_needed: bool) -> Cache<Packed<K>> {
-        let events = self.events::<K>(watch_config().labels(label::CLUSTER));
+        let selector = names::without_app_pods(label::CLUSTER);
+        let events = self.events::<K>(watch_config().labels(&selector));
         self.cache(events, Packed::from, is_needed)
     }
 

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use kube::runtime::controller::Action as Requeue;
 use tokio::time::Instant;
 
+use crate::actions::Action;
 use crate::admission::{accepted, admit};
 use crate::apply::status::{is_cache_stale, write_status};
 use crate::apply::{Scope, apply};
@@ -19,7 +20,8 @@ use crate::context::Context;
 use crate::error::{Error, Result, kubernetes};
 use crate::first_reports::{must_wait, sync_streams};
 use crate::observe::{Caches, observe};
-use crate::plan::plan;
+use crate::plan::reports::AppPodsState;
+use crate::plan::{Plan, app_pods, plan};
 use crate::restores::handover::hand_over;
 use crate::status;
 use crate::world::{Observed, SecretPoll, is_managed, key, recorded};
@@ -87,10 +89,10 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
         return Ok(Requeue::await_change());
     }
 
-    let plan = plan(cluster, &observed, now);
+    let mut plan = plan(cluster, &observed, now);
     let mut done = Ok(());
     if !plan.must_record(cluster) {
-        done = apply(scope, &plan.actions).await;
+        done = execute(scope, &mut plan, now).await;
         record_secret_poll(scope, done.as_ref().err(), now).await?;
     }
     sync_streams(scope);
@@ -100,6 +102,28 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
     write_status(ctx, stored, next).await?;
     let wake_at = plan.wake_at.into_iter().chain(held_until).min();
     done.map(|()| requeue(scope, wake_at, now))
+}
+
+/// Applies the store's actions, and returns their result. The app pods' actions follow even after a failure, because
+/// scaling down may free the quota that a member lacks. Their own failure is only reported, so it delays nothing.
+async fn execute(scope: &Scope<'_>, plan: &mut Plan, now: Timestamp) -> Result {
+    let is_of_store = |action: &Action| !matches!(action, Action::AppPods(_));
+    let (store, app) = plan
+        .actions
+        .split_at(plan.actions.partition_point(is_of_store));
+    let done = apply(scope, store).await;
+    if let Err(error) = apply(scope, app).await {
+        match error {
+            Error::Stale { .. } => {}
+            _ if error.is_rejection() => {
+                plan.app_pods = Some(AppPodsState::Rejected(error.to_string()))
+            }
+            _ => plan.app_pods = Some(AppPodsState::Failed(error.to_string())),
+        }
+        let retry = now + app_pods::RETRY_INTERVAL;
+        plan.wake_at = Some(plan.wake_at.map_or(retry, |at| at.min(retry)));
+    }
+    done
 }
 
 /// Combines the caches with this process's in-memory state.

@@ -112,6 +112,10 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
+# The app pods of a cluster with spec.members.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, list, watch, create, update, patch, delete]
 # Each cluster's PodDisruptionBudget.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]

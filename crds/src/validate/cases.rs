@@ -2,6 +2,7 @@
 //! test runs them against a real API server.
 
 mod autoscaling;
+mod members;
 
 use serde_json::{Value, json};
 
@@ -60,6 +61,7 @@ pub fn cases() -> Vec<Case> {
     cases.extend(amounts());
     cases.extend(quotas());
     cases.extend(autoscaling::cases());
+    cases.extend(members::cases());
     cases
 }
 

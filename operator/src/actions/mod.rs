@@ -1,6 +1,7 @@
 //! Everything the operator can do, in one file per kind of object. Each action comes with its description and the
 //! reason it is safe.
 
+mod app_pods;
 mod backups;
 mod certificates;
 mod info;
@@ -11,6 +12,7 @@ mod volumes;
 
 use crate::world::Names;
 
+pub use app_pods::AppPodsAction;
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
 pub use info::{ActionInfo, Recheck};
@@ -49,4 +51,5 @@ actions! {
     Pod(PodAction)
     Member(MemberAction)
     Backup(BackupAction)
+    AppPods(AppPodsAction)
 }

@@ -48,6 +48,14 @@ described_enum! {
             ActionInfo::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).optional().log_only()
         };
 
+        PublishUnready { is_on: bool, version: String } => {
+            let message = match is_on {
+                true => "send clients to all members, because no member's app is Ready",
+                false => "send clients only to Ready members again",
+            };
+            ActionInfo::new("PublishUnready", message, PATCHED).optional()
+        };
+
         CreateBudget { min_available: u32 } =>
             ActionInfo::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED).log_only();
 

@@ -88,7 +88,7 @@ async fn quota_rejection(
     pod: &Pod,
 ) -> Result<Option<String>> {
     // A limit on pod size may reject the combined pod. Then at least one member must fit.
-    for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
+    for count in [usize::try_from(cluster.spec.voters()).unwrap_or(1), 1] {
         let Err(rejection) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
             break;
         };

@@ -28,12 +28,22 @@ pub async fn admit(
         rejected.extend(dry_run::check(&ctx.client, cluster, kept.as_ref(), image).await?);
     }
     if !rejected.is_empty() {
-        // A pause applies even if the rest of the spec is rejected.
-        let paused = cluster.spec.paused;
-        let kept = kept.map(|kept| TaskStoreClusterSpec { paused, ..kept });
+        let kept = kept.map(|kept| with_live_fields(kept, &cluster.spec));
         return Ok((kept, rejected));
     }
     let generation = cluster.metadata.generation;
     ctx.memory(key, |memory| memory.verified_generation = generation);
     Ok((Some(cluster.spec.clone()), rejected))
+}
+
+/// A pause and the number of app pods apply even if the rest of the spec is rejected.
+fn with_live_fields(
+    kept: TaskStoreClusterSpec,
+    live: &TaskStoreClusterSpec,
+) -> TaskStoreClusterSpec {
+    TaskStoreClusterSpec {
+        paused: live.paused,
+        replicas: kept.members.map_or(kept.replicas, |_| live.replicas),
+        ..kept
+    }
 }

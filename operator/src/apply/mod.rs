@@ -9,6 +9,7 @@
 //! dependency.
 
 mod access;
+mod app_pods;
 mod backups;
 mod certificates;
 mod members;
@@ -63,6 +64,7 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
         Action::Pod(action) => pods::act(scope, action).await,
         Action::Member(action) => members::act(scope, action).await,
         Action::Backup(action) => backups::act(scope, action).await,
+        Action::AppPods(action) => app_pods::act(scope, action).await,
     };
     scope.ctx.metrics.action(info.kind, outcome.is_ok());
     if outcome.is_ok() && (info.emits_event || info.is_logged) {

@@ -61,6 +61,11 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
                 }
             }
         }
+        ObjectAction::PublishUnready { is_on, version } => {
+            let name = names::client_service(scope.name());
+            let change = service::publish_unready(*is_on);
+            patch::<Service>(scope, "update Service", &name, version, change).await
+        }
         ObjectAction::CreateBudget { min_available } => {
             create(scope, "create PodDisruptionBudget", &budget(*min_available)).await
         }

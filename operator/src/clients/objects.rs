@@ -1,6 +1,6 @@
 //! Uncached reads and writes in one namespace. `context` describes the request in errors.
 
-use crds::names::label;
+use crds::names::{self, label};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams, Preconditions};
 use kube::{Api, Client, Resource, ResourceExt};
@@ -63,7 +63,8 @@ impl<'a> Namespace<'a> {
     }
 
     pub async fn listed<K: Namespaced>(self, cluster: &str) -> kube::Result<Vec<K>> {
-        let ours = ListParams::default().labels(&format!("{}={cluster}", label::CLUSTER));
+        let ours = names::without_app_pods(&format!("{}={cluster}", label::CLUSTER));
+        let ours = ListParams::default().labels(&ours);
         Ok(self.api().list(&ours).await?.items)
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crds::names::{BACKUP_FOLDER_VOLUME, CA_VOLUME, label};
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{
     Affinity, ConfigMap, Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition,
     PodSpec, PodStatus, ResourceRequirements, Service, ServiceAccount, Volume,
@@ -110,6 +111,19 @@ fn strip_status(status: &mut PodStatus) {
             last_state: known.last_state.take(),
             ..ContainerStatus::default()
         };
+    }
+}
+
+impl ClusterObject for Deployment {
+    fn strip(&mut self) {
+        let pod = self.spec.as_mut().and_then(|it| it.template.spec.as_mut());
+        if let Some(pod) = pod {
+            let volumes = pod.volumes.take().into_iter().flatten();
+            *pod = PodSpec {
+                volumes: Some(volumes.filter(|it| it.name == CA_VOLUME).collect()),
+                ..PodSpec::default()
+            };
+        }
     }
 }
 

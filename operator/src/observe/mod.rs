@@ -2,10 +2,11 @@
 //!
 //! ```text
 //!  watches ──▶ cache.rs ──▶ snapshot.rs ──▶ world::Observed
-//!                             └ objects, app, backups, restore_test, in_place, secrets: one kind each
+//!                             └ objects, app, app_pods, backups, restore_test, in_place, secrets: one kind each
 //! ```
 
 mod app;
+pub mod app_pods;
 pub mod backups;
 mod cache;
 mod expansion;

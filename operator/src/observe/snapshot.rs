@@ -7,6 +7,7 @@ use crds::cluster::{AccessMode, Spread};
 use crds::job::Job;
 use crds::names;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Client, ResourceExt};
@@ -15,7 +16,7 @@ use super::cache::Cache;
 use super::in_place::in_place;
 use super::kinds::Packed;
 use super::nodes::Nodes;
-use super::{objects, secrets};
+use super::{app_pods, objects, secrets};
 use crate::clients::objects::Namespace;
 use crate::clock;
 use crate::resources;
@@ -32,6 +33,8 @@ pub struct Caches {
     pub accounts: Cache<Packed<core::ServiceAccount>>,
     /// Nothing waits for this cache, because the operator may not be allowed to watch ConfigMaps.
     pub config_maps: Cache<Packed<core::ConfigMap>>,
+    /// Nor for this one.
+    pub deployments: Cache<Packed<Deployment>>,
     pub budgets: Cache<Packed<PodDisruptionBudget>>,
     pub backups: Cache<Arc<TaskStoreBackup>>,
     pub restores: Cache<Arc<TaskStoreRestore>>,
@@ -44,8 +47,9 @@ pub struct Caches {
 
 /// Builds the observed state from the caches and from `known`, which holds what this process remembers.
 ///
-/// Three things come from the API server instead: the pods and PVCs of a cluster without a recorded identity, because a
-/// stale cache must not make it look new; user-provided Secrets; and the TaskStoreRestore of a new cluster.
+/// Some things come from the API server instead: the pods and PVCs of a cluster without a recorded identity, because a
+/// stale cache must not make it look new; user-provided Secrets; the TaskStoreRestore of a new cluster; and a Deployment
+/// that the cache lacks.
 pub async fn observe(
     client: &Client,
     caches: &Caches,
@@ -106,8 +110,10 @@ pub async fn observe(
     backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_synced);
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
-        Some(objects::singleton(&found, &wanted, cluster))
+        let published_by = app_pods::unready_published_by(&found);
+        Some((objects::singleton(&found, &wanted, cluster), published_by))
     };
+    let (client_service, published_by) = service(resources::service::clients(cluster)).unzip();
     let wanted = resources::service_account::build(cluster);
     let account = caches.accounts.read(&own, &wanted.name_any());
     let budget = caches.budgets.read(&own, &names::disruption_budget(name));
@@ -115,8 +121,10 @@ pub async fn observe(
         cluster_id: identity.map(|identity| identity.cluster_id.clone()),
         volumes: volumes.map(|it| (it.name.clone(), it)).collect(),
         pods,
-        client_service: service(resources::service::clients(cluster)),
-        peer_service: service(resources::service::peers(cluster)),
+        app_pods: app_pods::observe(namespace, &caches.deployments, cluster).await,
+        client_service,
+        unready_published_by: published_by.unwrap_or_default(),
+        peer_service: service(resources::service::peers(cluster)).map(|it| it.0),
         account: account.map(|it| objects::singleton(&it, &wanted, cluster)),
         published,
         budget: budget.map(|it| objects::budget(&it, cluster, known.is_any_fenced())),

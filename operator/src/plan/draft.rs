@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::health::StoreHealth;
 use super::remedy::{Desired, Remedies};
 use super::reports::{
-    AccessState, BackupReadiness, Condition, QuotaState, RotationProgress, Scaling,
+    AccessState, AppPodsState, BackupReadiness, Condition, QuotaState, RotationProgress, Scaling,
 };
 use super::waiting::{Ends, Waiting, patience_ends};
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
@@ -42,6 +42,8 @@ pub struct Plan {
     pub takeover: Option<Condition>,
     /// Empty leaves the ScalingLimited condition unchanged.
     pub scaling: Vec<Scaling>,
+    /// `None` if there are no app pods, or if they match the spec apart from their number.
+    pub app_pods: Option<AppPodsState>,
 }
 
 impl Plan {
@@ -220,8 +222,9 @@ impl<'a> Draft<'a> {
         membership.is_some_and(|known| known.is_joint() || !known.learners.is_empty())
     }
 
+    /// The desired number of voters.
     pub fn replicas(&self) -> usize {
-        usize::try_from(self.cluster.spec.replicas).unwrap_or(1)
+        usize::try_from(self.cluster.spec.voters()).unwrap_or(1)
     }
 
     pub fn known(&self, member: MemberId) -> Option<&MemberStatus> {

@@ -4,6 +4,7 @@
 //! The caller writes `Plan::progress` to status before it applies any of `Plan::actions`. A member is considered down
 //! only when a leader with a quorum says so.
 
+pub mod app_pods;
 mod autoscaling;
 pub mod backups;
 mod budget;
@@ -36,8 +37,8 @@ use draft::Draft;
 use init::{bootstrap, founders, identity};
 use jiff::Timestamp;
 use maintenance::{
-    access, ca_rotation, expansion, feature_level, fence, healing, hibernation, leader_transfer,
-    objects, quotas, resize, retirement,
+    access, ca_rotation, endpoints, expansion, feature_level, fence, healing, hibernation,
+    leader_transfer, objects, quotas, resize, retirement,
 };
 use restore::in_place;
 
@@ -70,6 +71,8 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
     }
     catch_up::plan(&mut draft);
     hung_disks::plan(&mut draft);
+    // Last, because `reconcile` applies these actions apart from the others.
+    app_pods::plan(&mut draft);
     draft.wake_when_overdue();
     draft.wake_when_timer_expires();
     draft.plan
@@ -78,6 +81,7 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
 fn phases(draft: &mut Draft<'_>) {
     draft.record_membership();
     objects::plan(draft, &draft.identity.cluster_id);
+    endpoints::plan(draft);
     ca_rotation::plan(draft);
 
     // Hibernation, restore and recovery exclude everything else.

@@ -1,9 +1,10 @@
-//! What the plan reports about backups, access rules, quotas, autoscaling and CA rotation, as input for conditions.
+//! What the plan reports about backups, access rules, quotas, autoscaling, app pods and CA rotation, as input for
+//! conditions.
 
 use crds::conditions::State;
 use crds::quantity::of_bytes;
 use crds::status::RotationStep;
-use crds::{MemberId, Reason};
+use crds::{MemberId, Reason, names};
 use jiff::Timestamp;
 use taskstore_proto::level::Level;
 
@@ -120,6 +121,9 @@ described_enum! {
             names.list(members),
         ));
 
+        WaitForAppPods => (Reason::RulesWaitForPods,
+            "spec.access takes effect once the app pods are recreated with a token".into());
+
         Tokens(name: String, state: SecretState) => match state {
             SecretState::Invalid(what) =>
                 (Reason::SecretInvalid, format!("Secret {name} referenced by spec.access is invalid: {what}")),
@@ -187,5 +191,34 @@ described_enum! {
 
         WithinRange(sizes: [(Resource, u64); 2]) =>
             no(Reason::WithinRange, format!("each member has {}", describe(sizes)));
+    }
+}
+
+described_enum! {
+    /// What the Progressing condition reports once the store itself has nothing to report.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    AppPodsState, condition(names) -> Condition {
+        AfterMembers =>
+            yes(Reason::WaitingForMembers, "the app pods follow once every member runs the current spec");
+
+        Updating => yes(Reason::RollingOut, "updating the app pods");
+
+        Terminating => yes(Reason::WaitingForPodDeletion, format!(
+            "waiting for an earlier Deployment {} to be deleted", names::app_deployment(names.0),
+        ));
+
+        Overdue => yes(Reason::AppNotReady, format!(
+            "the pods of Deployment {} have not become Ready; make room for them, or fix or revert spec.template",
+            names::app_deployment(names.0),
+        ));
+
+        Foreign => yes(Reason::NameTaken, format!(
+            "Deployment {} exists and does not belong to this cluster, so there are no app pods",
+            names::app_deployment(names.0),
+        ));
+
+        Rejected(message: String) => yes(Reason::DeploymentRejected, message);
+
+        Failed(message: String) => yes(Reason::WaitingForApiServer, message);
     }
 }

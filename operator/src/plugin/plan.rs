@@ -77,6 +77,9 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
             text += &format!("  {}: {}\n", waiting.reason(), waiting.message(names));
         }
     }
+    if let Some(state) = &plan.app_pods {
+        text += &format!("App pods: {}.\n", state.condition(names).2);
+    }
     if let Some(rotation) = &plan.rotation {
         text.push_str(&format!("{}.\n", rotation.message(names)));
     }

@@ -44,10 +44,17 @@ pub fn render(
     let outage = ready.filter(|it| it.status == State::False.as_str());
     let mut text =
         String::from_iter(outage.map(|it| format!("{name} is not Ready: {}\n", it.message)));
+    let app = status.app_pods.unwrap_or_default();
     text += &format!(
         "{name}: {} of {} voters Ready, {} desired\n",
-        status.ready_replicas, status.replicas, cluster.spec.replicas
+        status.ready_replicas - app.ready_replicas,
+        status.replicas - app.replicas,
+        cluster.spec.voters()
     );
+    if let Some(desired) = cluster.spec.app_pods() {
+        let (ready, all) = (app.ready_replicas, app.replicas);
+        text += &format!("{ready} of {all} app pods Ready, {desired} desired\n");
+    }
     if let Some(known) = &status.identity {
         let (id, incarnation) = (&known.cluster_id, known.incarnation);
         text += &format!("cluster {id}, incarnation {incarnation}\n");

@@ -3,6 +3,7 @@
 //! Every member has its own pod and PVC. There is no StatefulSet, because its ordinals dictate which member is removed
 //! and reuse IDs on empty disks.
 
+pub mod app_pods;
 pub mod backup;
 pub mod disruption_budget;
 mod mounts;

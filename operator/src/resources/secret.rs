@@ -134,7 +134,10 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
 
 pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
-    let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");
+    // An operator that predates `members` reads `replicas` as the number of voters.
+    let mut spec = cluster.spec.clone();
+    spec.replicas = spec.voters();
+    let spec = serde_json::to_string(&spec).expect("a spec is always valid JSON");
     secret(cluster, name, "Opaque", &[(SPEC, &spec)])
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
-use crds::names::{self, ADMIN_PORT, CLIENT_PORT, PEER_PORT};
+use crds::names::{self, ADMIN_PORT, CLIENT_PORT, PEER_PORT, annotation, label};
 use crds::service::ServiceType;
 use crds::template::TemplateMetadata;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -88,6 +88,14 @@ pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
         patch["spec"]["loadBalancerSourceRanges"] = Value::Null;
     }
     patch
+}
+
+/// Returns the merge patch that adds the members that are not Ready to the client Service, or removes them again.
+pub fn publish_unready(is_on: bool) -> Value {
+    json!({
+        "metadata": {"annotations": {annotation::PUBLISHES_UNREADY: is_on.then_some(label::TRUE)}},
+        "spec": {"publishNotReadyAddresses": is_on.then_some(true)},
+    })
 }
 
 #[cfg(test)]

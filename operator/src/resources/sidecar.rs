@@ -40,7 +40,7 @@ const APP_GRACE_SECONDS: i64 = 30;
 const MEMBER_GRACE_SECONDS: i64 = 15;
 const ALWAYS: &str = "Always";
 const CA_DIR: &str = "/var/run/taskstore";
-/// Environment variables with the host:port of the local member. The CLI reads the second one.
+/// Environment variables with the host:port of the store. The CLI reads the second one.
 const ADDRESS_VARIABLES: [&str; 2] = ["TASKSTORE_ADDRESS", "TASKSTORE_ENDPOINTS"];
 const CA_FILE_VARIABLE: &str = "TASKSTORE_CA_FILE";
 /// The clients' default token location.
@@ -91,37 +91,51 @@ impl<'a> App<'a> {
         annotations.insert(annotation::APP_IMAGES.into(), named(&self.images()));
     }
 
-    /// Merges the app's pod spec with that of a standalone member.
-    pub fn with_member(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
-        let app = self.spec;
-        let wiring = Wiring::of(cluster);
-        let secured = standalone.security_context;
-        let members = standalone.containers.into_iter();
-        let members = members.map(|member| as_sidecar(member, secured.as_ref()));
-        let theirs = app.init_containers.into_iter().flatten();
-        let theirs = theirs.map(|container| wiring.connect(container));
-        let containers = app.containers.into_iter();
+    /// Renders the app's pod without a member. Its containers reach the store at `host`, and it has the identity, the
+    /// pull secrets and the volume group of a `standalone` member.
+    pub fn connected(
+        self,
+        cluster: &TaskStoreCluster,
+        standalone: &PodSpec,
+        host: &str,
+    ) -> PodSpec {
+        let (app, standalone) = (self.spec, standalone.clone());
+        let wiring = Wiring::of(cluster, host);
+        let connect = |all: Vec<Container>| all.into_iter().map(|it| wiring.connect(it)).collect();
         // An app with its own service account decides whether that account's token is mounted.
         let token = match app.service_account_name {
             Some(_) => app.automount_service_account_token,
             None => app.automount_service_account_token.or(Some(false)),
         };
-        let grace = app.termination_grace_period_seconds;
-        let grace = grace.unwrap_or(APP_GRACE_SECONDS);
-        let volumes = joined(standalone.volumes, app.volumes);
+        let security = with_fs_group(app.security_context, standalone.security_context);
         PodSpec {
-            init_containers: Some(members.chain(theirs).collect()),
-            containers: containers.map(|one| wiring.connect(one)).collect(),
-            volumes: joined(volumes, wiring.volume.map(|ca| vec![ca])),
-            hostname: standalone.hostname,
-            subdomain: standalone.subdomain,
-            restart_policy: standalone.restart_policy,
+            init_containers: app.init_containers.map(connect),
+            containers: connect(app.containers),
+            volumes: joined(app.volumes, wiring.volume.map(|ca| vec![ca])),
             service_account_name: app.service_account_name.or(standalone.service_account_name),
             automount_service_account_token: token,
             enable_service_links: app.enable_service_links.or(standalone.enable_service_links),
-            termination_grace_period_seconds: Some(grace.saturating_add(MEMBER_GRACE_SECONDS)),
-            security_context: Some(with_fs_group(app.security_context, secured)),
+            security_context: Some(security),
             image_pull_secrets: joined(standalone.image_pull_secrets, app.image_pull_secrets),
+            ..app
+        }
+    }
+
+    /// Merges the app's pod spec with that of a standalone member.
+    pub fn with_member(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
+        let app = self.connected(cluster, &standalone, "localhost");
+        let members = standalone.containers.into_iter();
+        let members =
+            members.map(|member| as_sidecar(member, standalone.security_context.as_ref()));
+        let grace = app.termination_grace_period_seconds;
+        let grace = grace.unwrap_or(APP_GRACE_SECONDS);
+        PodSpec {
+            init_containers: joined(Some(members.collect()), app.init_containers),
+            volumes: joined(standalone.volumes, app.volumes),
+            hostname: standalone.hostname,
+            subdomain: standalone.subdomain,
+            restart_policy: standalone.restart_policy,
+            termination_grace_period_seconds: Some(grace.saturating_add(MEMBER_GRACE_SECONDS)),
             tolerations: joined(standalone.tolerations, app.tolerations),
             node_selector: joined(standalone.node_selector, app.node_selector),
             affinity: standalone.affinity.or(app.affinity),
@@ -202,8 +216,9 @@ fn with_fs_group(
     }
 }
 
-/// The variables and files with which a container reaches its member.
+/// The variables and files with which a container reaches the store.
 struct Wiring {
+    address: String,
     /// Whether the volume has the cluster's own CA. If the certificate comes from a user's Secret, the user has to
     /// distribute the CA.
     has_ca: bool,
@@ -213,7 +228,7 @@ struct Wiring {
 }
 
 impl Wiring {
-    fn of(cluster: &TaskStoreCluster) -> Self {
+    fn of(cluster: &TaskStoreCluster, host: &str) -> Self {
         let has_ca = cluster.spec.tls.secret_name.is_none();
         let ca = has_ca.then(|| json!({"name": names::ca_config_map(cluster_name(cluster))}));
         let audience = audiences(cluster).into_iter().next();
@@ -227,19 +242,20 @@ impl Wiring {
             }
         };
         Self {
+            address: format!("{host}:{CLIENT_PORT}"),
             has_ca,
             has_token: audience.is_some(),
             volume: volume.map(manifest),
         }
     }
 
-    /// Adds the variables and the CA that a container needs to reach its member. Variables that the user has
+    /// Adds the variables and the CA that a container needs to reach the store. Variables that the user has
     /// set stay. Ours come first, so that the user's can refer to them.
     fn connect(&self, mut container: Container) -> Container {
         let theirs = container.env.take().unwrap_or_default();
         let is_set = |name: &str| theirs.iter().any(|one| one.name == name);
         let unset = ADDRESS_VARIABLES.into_iter().filter(|name| !is_set(name));
-        let address = || format!("localhost:{CLIENT_PORT}");
+        let address = || self.address.clone();
         let mut variables: Vec<EnvVar> = unset.map(|name| variable(name, address())).collect();
         let mut dirs = Vec::new();
         if self.has_ca && !is_set(CA_FILE_VARIABLE) {

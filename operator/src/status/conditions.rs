@@ -14,7 +14,7 @@ use crate::plan::reports::{AccessState, Condition, QuotaState, Scaling, no, unkn
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
 use crate::world::sizes::Resource;
-use crate::world::{Pod, SecretState, quorum};
+use crate::world::{Pod, PublishedBy, SecretState, quorum};
 
 type TypedCondition = (ConditionType, Condition);
 
@@ -171,11 +171,17 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     let counts = [status.ready_replicas, status.replicas];
     let [ready, voters] = counts.map(|count| usize::try_from(count).unwrap_or(0));
-    let is_endpoint = |pod: &Pod| pod.ready && pod.app_problem().is_none();
     match quorum::is_reached(ready, voters) {
-        true if !view.observed.pods.values().any(is_endpoint) => no(
+        true if !view.observed.pods.values().any(Pod::is_endpoint) => no(
             Reason::AppNotReady,
-            "the Service has no endpoints, because no pod's app containers are Ready",
+            match view.observed.unready_published_by {
+                PublishedBy::Nobody => {
+                    "the Service has no endpoints, because no pod's app containers are Ready"
+                }
+                _ => {
+                    "no member's app containers are Ready; the Service still sends clients to the store"
+                }
+            },
         ),
         true if status
             .predecessor
@@ -205,6 +211,19 @@ fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         }
         (_, _, Reason::AllMembersHealthy) if view.leader.is_none() => {
             yes(Reason::NoLeader, "no leader reports on the voters")
+        }
+        (_, _, Reason::AllMembersHealthy | Reason::SingleReplica) => {
+            let failure = view
+                .observed
+                .app_pods
+                .deployment()
+                .and_then(|it| it.failure.as_ref());
+            failure.map_or(of_members, |it| {
+                yes(
+                    Reason::AppPodsRejected,
+                    format!("cannot create app pods: {it}"),
+                )
+            })
         }
         _ => of_members,
     }
@@ -341,6 +360,9 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let outdated = outdated(cluster, observed, view.now);
     if !outdated.is_empty() {
         return Waiting::PendingUpdates(outdated).info(view.names).condition;
+    }
+    if let Some(state) = &plan.app_pods {
+        return state.condition(view.names);
     }
     match settled_note(view, status) {
         Some((reason, message)) => no(reason, format!("nothing to do; {message}")),

@@ -6,7 +6,7 @@ use crds::{MemberId, Reason};
 use super::view::{View, hibernated, not_initialized};
 use crate::plan::reports::{Condition, no, yes};
 use crate::plan::{Waiting, spread_paused_until};
-use crate::world::{PodProblem, rfc3339};
+use crate::world::{PodProblem, PublishedBy, rfc3339};
 
 pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (observed, plan) = (view.observed, view.plan);
@@ -98,10 +98,13 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
         if let Some(problem) = pod.app_problem() {
-            let message = format!(
-                "the Service sends no clients to {}: {problem}",
-                view.names.of(pod.member)
-            );
+            let member = view.names.of(pod.member);
+            let message = match observed.unready_published_by {
+                PublishedBy::Nobody => {
+                    format!("the Service sends no clients to {member}: {problem}")
+                }
+                _ => format!("the app of {member} is not Ready: {problem}"),
+            };
             return yes(Reason::AppNotReady, message);
         }
     }
@@ -109,7 +112,7 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("{message}; {}", rebalance_note(view));
         return yes(Reason::VotersShareNode, message);
     }
-    let wanted = view.cluster.spec.replicas;
+    let wanted = view.cluster.spec.voters();
     if status.replicas == 1 && wanted > 1 {
         let message = format!(
             "only 1 of {wanted} members votes so far, so the store is not highly available yet"

@@ -79,10 +79,12 @@ pub fn next(
         replicas: i32::try_from(voters).unwrap_or(i32::MAX),
         // The Service sends clients to these.
         ready_replicas: i32::try_from(ready).unwrap_or(i32::MAX),
+        app_pods: None,
         members,
         ..progress.clone()
     };
     conditions::set_all(&mut status, &view);
+    add_app_pods(&mut status, cluster, observed);
     summarize_degraded(&mut status);
     // GitOps tools ignore the conditions of an earlier generation.
     if failure.is_none() || is_true(&status.conditions, ConditionType::Stalled) {
@@ -115,6 +117,25 @@ pub fn invalid(
     summarize_degraded(&mut status);
     status.observed_generation = cluster.metadata.generation;
     status
+}
+
+/// Lets the scale subresource count every pod of the app. The conditions have to count only voters, so they come first.
+fn add_app_pods(
+    status: &mut TaskStoreClusterStatus,
+    cluster: &TaskStoreCluster,
+    observed: &Observed,
+) {
+    if cluster.spec.members.is_some() {
+        let pods = observed
+            .app_pods
+            .deployment()
+            .map(|it| it.pods)
+            .unwrap_or_default();
+        status.replicas += pods.replicas;
+        status.ready_replicas += pods.ready_replicas;
+        status.app_pods = Some(pods);
+        status.selector = Some(names::all_pods_selector(cluster_name(cluster)));
+    }
 }
 
 /// A printer column cannot select a condition by both its type and its status.

@@ -4,6 +4,7 @@
 //! right before it acts.
 
 mod access;
+mod app_pods;
 pub mod backups;
 mod budget;
 pub mod capacity;
@@ -30,6 +31,7 @@ use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
 pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
+pub use app_pods::{AppPods, Deployment, PublishedBy};
 pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
 use capacity::{AppliedQuotas, Capacity, Snapshot};
@@ -53,9 +55,12 @@ pub struct Observed {
     pub cluster_id: Option<String>,
     /// PVCs labelled with this cluster's name, by PVC name.
     pub volumes: BTreeMap<String, Volume>,
-    /// Pods labelled with this cluster's name, by pod name.
+    /// The members' pods, by name.
     pub pods: BTreeMap<String, Pod>,
+    pub app_pods: AppPods,
     pub client_service: Option<Object>,
+    /// Whether that Service also has the pods that are not Ready.
+    pub unready_published_by: PublishedBy,
     pub peer_service: Option<Object>,
     pub account: Option<Object>,
     pub budget: Option<Budget>,

@@ -117,6 +117,11 @@ impl Pod {
         self.app.as_ref()?.problem.as_ref()
     }
 
+    /// Whether all containers are Ready, so that the Service sends clients to the pod.
+    pub fn is_endpoint(&self) -> bool {
+        self.ready && self.app_problem().is_none()
+    }
+
     pub fn hashed_limit(&self) -> Option<u64> {
         self.hashed_memory.as_ref().map(Memory::limit_bytes)
     }

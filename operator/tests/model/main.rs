@@ -2,6 +2,7 @@
 //! compiled once.
 
 mod api_timeouts;
+mod app_pods;
 mod apply;
 mod autoscaling;
 mod backups;

@@ -1,5 +1,6 @@
 //! Runs whole reconciles against a mock API server, with unreachable members.
 
+mod app_pods;
 mod environment;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use crds::conditions::get;
 use crds::names::{annotation, label};
 use crds::{ConditionType, TaskStoreCluster};
+use k8s_openapi::api::apps::v1::Deployment;
 use operator::context::Context;
 use operator::observe::{Cache, Caches, ClusterObject};
 use operator::reconcile::reconcile;
@@ -120,6 +122,7 @@ impl Server {
             accounts: self.cached::<ServiceAccount, _>("serviceaccounts"),
             config_maps: self.cached::<ConfigMap, _>("configmaps"),
             budgets: self.cached::<PodDisruptionBudget, _>("poddisruptionbudgets"),
+            deployments: self.cached::<Deployment, _>("deployments"),
             ..Caches::default()
         }
     }

@@ -18,9 +18,9 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::world::{App, Budget, Lifecycle, Observed, Pod, PodProblem, Volume, VolumeState};
 use serde_json::{Value, json};
 
-/// Returns two specs to start from: an empty one, and one with all settings that other fields need to have an
-/// effect.
-fn bases() -> [Value; 2] {
+/// Returns the specs to start from: an empty one, one with all settings that other fields need to have an effect, and
+/// one with app pods.
+fn bases() -> [Value; 3] {
     let app = json!({"name": "app", "image": "app:1", "command": ["serve"]});
     [
         json!({}),
@@ -29,6 +29,7 @@ fn bases() -> [Value; 2] {
             "backup": {"destination": {"url": "s3://bucket"}, "schedule": "0 4 * * *"},
             "template": {"spec": {"containers": [app]}},
         }),
+        json!({"members": 3, "replicas": 5, "template": {"spec": {"containers": [app]}}}),
     ]
 }
 
@@ -85,7 +86,9 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         cluster_id: _,
         volumes,
         pods,
+        app_pods,
         client_service,
+        unready_published_by,
         peer_service,
         account,
         budget,
@@ -139,6 +142,10 @@ fn fingerprint_of(world: &World) -> Vec<String> {
             credentials.authority.as_ref().map(|known| &known.owner)
         ),
     ];
+    let app_pods = app_pods
+        .deployment()
+        .map(|it| (it.owner, it.pods, &it.template_hash));
+    lines.push(format!("{app_pods:?} {unready_published_by:?}"));
     for object in [client_service, peer_service, account] {
         let object = object.as_ref().map(|object| (&object.owner, object.drift));
         lines.push(format!("{object:?}"));
@@ -331,7 +338,7 @@ fn try_out(field: &Field, base: &Value) -> usize {
 #[ignore = "slow"]
 fn every_changed_field_ends_as_if_the_cluster_was_created_so() {
     let fields = fields::all();
-    let [small, whole] = bases();
+    let [small, whole, _] = bases();
     let changes = AtomicUsize::new(0);
     let failed = runs::failed(&fields, |field| {
         let first = field.path.split('.').next().expect("a name");
@@ -357,7 +364,7 @@ fn change_randomly(seed: u64) {
     let mut random = fastrand::Rng::with_seed(seed);
     let fields = fields::all();
     let bad = bad_specs();
-    let mut spec = bases()[random.usize(..2)].clone();
+    let mut spec = bases()[random.usize(..3)].clone();
     let mut world = created(&spec);
     for _ in 0..12 {
         let specs = fields[random.usize(..fields.len())].specs(&spec);
@@ -448,7 +455,7 @@ fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
         let is_tried = bad.iter().any(|(field, _)| field == rule.field);
         assert!(is_tried, "{} is never wrong", rule.field);
     }
-    let [small, _] = bases();
+    let [small, ..] = bases();
     for (field, spec) in bad {
         for mut world in [created(&small), World::new()] {
             if world.cluster.is_none() {

@@ -203,10 +203,12 @@ impl Server {
 
     fn selects(&self, object: &Value, query: &BTreeMap<String, String>) -> bool {
         let labels = &object["metadata"]["labels"];
-        let has_label = |selector: &String| match selector.split_once('=') {
-            Some((name, value)) => labels[name] == value,
-            None => !labels[selector].is_null(),
+        let meets = |term: &str| match (term.split_once("!="), term.split_once('=')) {
+            (Some((name, value)), _) => labels[name] != value,
+            (None, Some((name, value))) => labels[name] == value,
+            (None, None) => !labels[term].is_null(),
         };
+        let has_label = |selector: &String| selector.split(',').all(meets);
         (object["metadata"]["namespace"] == self.site || labels["site"] == self.site)
             && query.get("labelSelector").is_none_or(has_label)
     }

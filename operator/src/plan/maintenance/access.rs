@@ -16,7 +16,7 @@ use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
 use crate::plan::reports::AccessState;
 use crate::world::{
-    App, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
+    App, AppPods, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
 };
 
 /// Poll interval for a missing Secret, because Secrets are not watched.
@@ -57,6 +57,14 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     let waits_for = without_token(draft, leader);
     if !waits_for.is_empty() {
         return Some(AccessState::WaitForPods(waits_for));
+    }
+    let lacks_token = match &observed.app_pods {
+        AppPods::Present(deployment) => deployment.lacks_token(&audiences(draft.cluster)),
+        AppPods::Unreadable(_) => true,
+        AppPods::Absent | AppPods::Foreign | AppPods::Forbidden(_) => false,
+    };
+    if lacks_token {
+        return Some(AccessState::WaitForAppPods);
     }
     if !is_applied(draft) {
         send(draft, leader.id);

@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod ca_rotation;
+pub mod endpoints;
 pub mod expansion;
 pub mod feature_level;
 pub mod fence;

@@ -1,4 +1,4 @@
-//! Scales the number of voters to `spec.replicas`.
+//! Scales the number of voters to `spec.members`, or else `spec.replicas`.
 
 pub mod joining;
 
@@ -70,7 +70,7 @@ pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep, yields: b
 }
 
 /// Whether a scale-in has completed, or can be cancelled before it has removed anyone. It is cancelled if
-/// `spec.replicas` changed or a remaining voter was lost, which the next scale-in then removes first.
+/// the desired size changed or a remaining voter was lost, which the next scale-in then removes first.
 pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bool {
     let (old, voters) = (step.members(), leader.voters());
     let change = Change::new(leader, &[], old);

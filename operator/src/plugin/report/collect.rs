@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use crds::names::{self, label};
 use crds::{TaskStoreBackup, TaskStoreRestore};
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{ListParams, LogParams};
@@ -39,6 +40,9 @@ pub async fn all(session: &Session, operator_namespace: &str) -> Collected {
     found.add_objects(labelled::<Service>(session).await);
     found.add_objects(labelled::<ServiceAccount>(session).await);
     found.add_objects(labelled::<PodDisruptionBudget>(session).await);
+    if session.cluster.spec.members.is_some() {
+        found.add_objects(labelled::<Deployment>(session).await);
+    }
     found.add_objects(referring::<TaskStoreBackup>(session).await);
     found.add_objects(referring::<TaskStoreRestore>(session).await);
     found.add_objects(events(session, &found).await);
@@ -123,7 +127,7 @@ impl Collected {
 }
 
 async fn labelled<K: Namespaced>(session: &Session) -> Result<Vec<K>> {
-    let selector = format!("{}={}", label::CLUSTER, session.name());
+    let selector = names::without_app_pods(&format!("{}={}", label::CLUSTER, session.name()));
     list(
         &session.api(),
         ListParams::default().labels(&selector),

@@ -126,6 +126,15 @@ impl World {
                 version,
                 owner,
             }) => return self.set_owner(*kind, name, version, *owner),
+            Action::Object(ObjectAction::PublishUnready { is_on, version }) => {
+                let fresh = self.fresh("v");
+                let object = self.objects.client_service.as_mut();
+                let object = object.ok_or(Rejected("no such object"))?;
+                guarded(&object.version, version)?;
+                object.version = fresh;
+                self.publish_unready(*is_on);
+            }
+            Action::AppPods(action) => return self.write_app_pods(&seen.0, action),
             Action::Object(ObjectAction::CreateBudget { min_available }) => {
                 if self.objects.budget.is_none() {
                     self.objects.budget = Some(self.budget(*min_available));

@@ -40,6 +40,7 @@ fn given(path: &str) -> Option<Value> {
         "backup.timeZone" => json!(["Europe/Berlin", "Asia/Tokyo", "UTC"]),
         "fenced" => json!([members(&[1]), members(&[2]), members(&[1, 3]), members(&[])]),
         "grants" => json!([[{"namespace": "a", "to": "b"}], [{"namespace": "a", "to": "c"}], []]),
+        "members" => json!([1, 5, 3]),
         "quotas" => json!([
             [{"namespaces": ["*"], "memory": "32Mi"}],
             [{"namespaces": ["a", "b*"], "storage": "1Gi"}],
@@ -91,7 +92,7 @@ fn beside(path: &str) -> Value {
             json!({"autoscaling": {"maxMemory": "4Gi"}, "resources": {"limits": {"memory": "1Gi"}}})
         }
         Some("backup") => json!({"backup": {"destination": {"url": "s3://bucket"}}}),
-        Some("template") => {
+        Some("members" | "template") => {
             json!({"template": {"spec": {"containers": [{"name": "app", "image": "app:1"}]}}})
         }
         _ => json!({}),

@@ -6,6 +6,7 @@
 //! change commits at once, and a change of voters in two steps. Every running member of a configuration knows it.
 
 mod access;
+pub mod app_pods;
 pub mod autoscaling;
 pub mod backups;
 mod bucket;
@@ -74,6 +75,7 @@ pub struct World {
     pub replacements: BTreeMap<String, Timestamp>,
     /// Whether the storage class forbids volumes to grow.
     pub has_fixed_volumes: bool,
+    pub app: app_pods::App,
     pub trust: trust::Trust,
     pub bucket: backups::Bucket,
     pub takeover: standby::Takeover,
@@ -107,7 +109,7 @@ pub struct World {
     pub may_watch_nodes: bool,
     /// Whether those include their zones.
     pub has_zone_labels: bool,
-    services: services::Services,
+    pub services: services::Services,
     /// Founders that know the access rules with which their store begins.
     pub told_founders: BTreeSet<MemberId>,
     /// Actions of reconciles without faults, in order.
@@ -151,6 +153,7 @@ impl World {
             lost: BTreeSet::new(),
             replacements: BTreeMap::new(),
             has_fixed_volumes: false,
+            app: app_pods::App::default(),
             trust: trust::Trust::default(),
             bucket: backups::Bucket::default(),
             takeover: standby::Takeover::default(),
@@ -246,6 +249,7 @@ impl World {
         }
         observed.draining_nodes = self.cordoned.iter().cloned().collect();
         self.compare_services(&mut observed);
+        observed.app_pods = self.observe_app_pods();
         observed.free_node = self.free_node();
         self.observe_zones(&mut observed);
         observed.on_excluded_nodes = self.on_excluded_nodes();
@@ -417,12 +421,13 @@ impl World {
         self.number_pods(&before.0);
         let has_loaded = self.trust.turn(&self.objects, &self.dead);
         self.check_trust();
+        let has_app_moved = self.run_app_pods();
         let now = (self.objects.clone(), self.raft.clone(), self.disks.clone());
         let has_moved = has_loaded || before != now;
         // A settled world gets no more work, so that it is recognized as settled.
         self.raft
             .serve_clients(&self.objects, &mut self.disks, has_moved);
-        has_moved
+        has_moved || has_app_moved
     }
 
     /// Runs the scheduler, the kubelets and the members, but not the controllers of the API objects.
@@ -646,6 +651,10 @@ impl World {
         }
         if let Some(budget) = &self.objects.budget {
             lines.push(format!("budget min={}", budget.min_available));
+        }
+        if self.app.deployment.is_some() {
+            let images = Vec::from_iter(self.app.pods.iter().map(app_pods::image));
+            lines.push(format!("app pods {images:?}"));
         }
         lines.extend(self.trust.summary());
         lines.extend(self.summary_of_backups());

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
 use k8s_openapi::api::core::v1::Service;
-use operator::observe::objects;
+use operator::observe::{app_pods, objects};
 use operator::resources::service;
 use operator::world::Observed;
 use serde_json::{Value, json};
@@ -48,9 +48,17 @@ impl World {
         }
     }
 
+    pub(super) fn publish_unready(&mut self, is_on: bool) {
+        let stored = self.services.get_mut("demo").expect("it exists");
+        merge(stored, service::publish_unready(is_on));
+    }
+
     /// Compares the stored Services with the spec, as the operator does.
     pub(super) fn compare_services(&self, observed: &mut Observed) {
         let Some(cluster) = &self.cluster else { return };
+        if let Some(stored) = self.services.get("demo") {
+            observed.unready_published_by = app_pods::unready_published_by(&read(stored));
+        }
         for (singleton, object) in [
             (Singleton::PeerService, &mut observed.peer_service),
             (Singleton::ClientService, &mut observed.client_service),

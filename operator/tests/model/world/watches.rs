@@ -5,8 +5,9 @@ use operator::world::Observed;
 
 pub type View = (TaskStoreCluster, Observed);
 
-/// Number of watched kinds: clusters, volumes, pods, budgets, members' reports, services, accounts and backups.
-pub const KINDS: usize = 8;
+/// Number of watched kinds: clusters, volumes, pods, budgets, members' reports, services, accounts, backups and
+/// Deployments.
+pub const KINDS: usize = 9;
 
 /// Returns the last of `views`, but takes every kind of object from a view of its own.
 pub fn seen(views: &[View], at: [usize; KINDS]) -> View {
@@ -19,6 +20,7 @@ pub fn seen(views: &[View], at: [usize; KINDS]) -> View {
         services,
         accounts,
         backups,
+        deployments,
     ] = at.map(|at| &views[at]);
     let mut seen = views.last().expect("there was a look").1.clone();
     let status = cluster.0.status.as_ref();
@@ -32,6 +34,8 @@ pub fn seen(views: &[View], at: [usize; KINDS]) -> View {
     seen.budget.clone_from(&budget.1.budget);
     seen.members.clone_from(&members.1.members);
     seen.client_service.clone_from(&services.1.client_service);
+    seen.unready_published_by = services.1.unready_published_by;
+    seen.app_pods.clone_from(&deployments.1.app_pods);
     seen.peer_service.clone_from(&services.1.peer_service);
     seen.account.clone_from(&accounts.1.account);
     seen.backups.objects.clone_from(&backups.1.backups.objects);

@@ -1,0 +1,100 @@
+//! Keeps the Deployment of the app pods in step with `spec.replicas` and `spec.template`.
+//!
+//! Scaling never waits for the store. New pods and new versions do, until every member runs the current spec. So a bad
+//! version stops at the first member, and no app pod takes the room of a member that is about to start.
+
+use crds::MemberId;
+use jiff::SignedDuration;
+
+use super::draft::Draft;
+use super::maintenance::hibernation::is_hibernated;
+use super::pod_diff::outdated;
+use super::reports::AppPodsState;
+use super::waiting::Waiting;
+use crate::actions::AppPodsAction;
+use crate::resources::app_pods;
+use crate::world::{AppPods, Deployment, Lifecycle, Owner, Pod, audiences};
+
+/// No watch reports a granted permission, a changed policy or the deletion of a foreign Deployment.
+pub const RETRY_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let found = &draft.observed.app_pods;
+    let is_blocked = |it: &Waiting| matches!(it, Waiting::HibernationBlocked(_));
+    let is_hibernated = is_hibernated(draft.cluster, &draft.plan.progress)
+        && !draft.plan.waiting.iter().any(is_blocked);
+    let Some(count) = draft.cluster.spec.app_pods().filter(|_| !is_hibernated) else {
+        let is_ours =
+            |it: &&Deployment| it.lifecycle == Lifecycle::Present && it.owner != Owner::Other;
+        if let Some(Deployment { uid, .. }) = found.deployment().filter(is_ours) {
+            draft.act(AppPodsAction::Delete { uid: uid.clone() });
+        }
+        return;
+    };
+    let problem = match found {
+        AppPods::Absent => return create(draft),
+        AppPods::Present(deployment) => return maintain(draft, deployment, count),
+        AppPods::Foreign => AppPodsState::Foreign,
+        AppPods::Forbidden(message) => AppPodsState::Rejected(message.clone()),
+        AppPods::Unreadable(message) => AppPodsState::Failed(message.clone()),
+    };
+    draft.plan.app_pods = Some(problem);
+    draft.wake_at(draft.now + RETRY_INTERVAL);
+}
+
+fn create(draft: &mut Draft<'_>) {
+    draft.plan.app_pods = Some(AppPodsState::AfterMembers);
+    if are_members_current(draft) {
+        draft.act(AppPodsAction::Create);
+        draft.plan.app_pods = Some(AppPodsState::Updating);
+    }
+}
+
+fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
+    if found.lifecycle == Lifecycle::Deleting || found.owner == Owner::Other {
+        draft.plan.app_pods = Some(AppPodsState::Terminating);
+        return;
+    }
+    let (version, audiences) = (found.version.clone(), audiences(draft.cluster));
+    let restarted_at = draft.cluster.spec.restarted_at.as_ref().map(|it| it.0);
+    let is_outdated = found.template_hash != app_pods::hash(draft.cluster)
+        || restarted_at > found.restarted_at
+        || audiences
+            .first()
+            .is_some_and(|it| found.audience.as_ref() != Some(it));
+    if is_outdated && are_members_current(draft) {
+        let adds_token = found.lacks_token(&audiences);
+        draft.act(AppPodsAction::Update {
+            adds_token,
+            version,
+        });
+        draft.plan.app_pods = Some(AppPodsState::Updating);
+        return;
+    }
+    if found.desired != count {
+        draft.act(AppPodsAction::Scale { count, version });
+    } else if found.owner == Owner::Nobody {
+        draft.act(AppPodsAction::Adopt { version });
+    }
+    draft.plan.app_pods = match found {
+        _ if is_outdated => Some(AppPodsState::AfterMembers),
+        Deployment {
+            is_overdue: true, ..
+        } => Some(AppPodsState::Overdue),
+        Deployment {
+            is_updating: true, ..
+        } => Some(AppPodsState::Updating),
+        _ => None,
+    };
+}
+
+/// Whether the store serves with all its voters, and each of them runs the current spec.
+fn are_members_current(draft: &Draft<'_>) -> bool {
+    let (observed, voters) = (draft.observed, draft.voters());
+    let runs = |voter: &MemberId| observed.pod_of(*voter).is_some_and(Pod::is_up);
+    draft.serving().is_some()
+        && draft.operation().is_none()
+        && voters.len() == draft.replicas()
+        && voters.iter().all(runs)
+        && outdated(draft.cluster, observed, draft.now).is_empty()
+}

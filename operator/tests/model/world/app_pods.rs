@@ -1,0 +1,164 @@
+//! Keeps the Deployment of the app pods as the API server stores it, and runs its controller: one pod in each turn.
+
+use crds::TaskStoreCluster;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+use operator::actions::AppPodsAction;
+use operator::observe::{ClusterObject, app_pods};
+use operator::resources;
+use operator::world::AppPods;
+use serde_json::json;
+
+use super::World;
+use super::effects::{Outcome, Rejected};
+
+const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+
+#[derive(Clone, Default, PartialEq)]
+pub struct App {
+    pub deployment: Option<Deployment>,
+    pub pods: Vec<PodTemplateSpec>,
+    /// The operator lacks the permission for Deployments.
+    pub is_forbidden: bool,
+    /// The controller does nothing.
+    pub is_frozen: bool,
+    /// The most pods that a quota allows.
+    pub quota: Option<usize>,
+    written_at: Timestamp,
+}
+
+pub fn image(pod: &PodTemplateSpec) -> &str {
+    let spec = pod.spec.as_ref().unwrap();
+    spec.containers[0].image.as_deref().unwrap()
+}
+
+fn runs(pod: &PodTemplateSpec) -> bool {
+    !["bad:", "crashing:"]
+        .iter()
+        .any(|it| image(pod).starts_with(it))
+}
+
+impl World {
+    pub(super) fn observe_app_pods(&self) -> AppPods {
+        match (&self.app.deployment, &self.cluster) {
+            (_, Some(cluster)) if self.app.is_forbidden => match cluster.spec.members {
+                Some(_) => AppPods::Forbidden("deployments.apps is forbidden".into()),
+                None => AppPods::Absent,
+            },
+            (Some(found), Some(cluster)) => {
+                let mut cached = found.clone();
+                cached.strip();
+                app_pods::read(&cached, cluster)
+            }
+            _ => AppPods::Absent,
+        }
+    }
+
+    pub(super) fn write_app_pods(
+        &mut self,
+        cluster: &TaskStoreCluster,
+        action: &AppPodsAction,
+    ) -> Outcome {
+        assert!(!self.app.is_forbidden, "{action:?} is forbidden");
+        let found = self.app.deployment.clone();
+        let at = |version: &String| {
+            let found = found
+                .clone()
+                .filter(|it| it.metadata.resource_version.as_ref() == Some(version));
+            found.ok_or(Rejected("the Deployment has changed"))
+        };
+        let generation = found
+            .as_ref()
+            .and_then(|it| it.metadata.generation)
+            .unwrap_or(0)
+            + 1;
+        let build =
+            |adds_token| resources::app_pods::build(cluster, generation, adds_token).unwrap();
+        let mut next = match action {
+            AppPodsAction::Create if found.is_some() => return Ok(()),
+            AppPodsAction::Create => build(false),
+            AppPodsAction::Update {
+                adds_token,
+                version,
+            } => Deployment {
+                status: at(version)?.status,
+                ..build(*adds_token)
+            },
+            AppPodsAction::Scale { count, version } => {
+                let mut found = at(version)?;
+                found.spec.as_mut().unwrap().replicas = Some(*count);
+                found
+            }
+            AppPodsAction::Adopt { version } => {
+                let mut found = at(version)?;
+                found.metadata.owner_references = Some(vec![resources::owner(cluster)]);
+                found
+            }
+            AppPodsAction::Delete { uid } => {
+                self.app
+                    .deployment
+                    .take_if(|it| it.metadata.uid.as_ref() == Some(uid));
+                return Ok(());
+            }
+        };
+        if matches!(action, AppPodsAction::Create | AppPodsAction::Update { .. }) {
+            self.app.written_at = self.now;
+        }
+        next.metadata.uid = found.map_or(Some(self.fresh("uid")), |it| it.metadata.uid);
+        next.metadata.generation = Some(generation);
+        next.metadata.resource_version = Some(self.fresh("v"));
+        self.app.deployment = Some(next);
+        Ok(())
+    }
+
+    /// Returns whether anything changed.
+    pub(super) fn run_app_pods(&mut self) -> bool {
+        let (before, uid) = (self.app.clone(), self.uid());
+        let app = &mut self.app;
+        app.deployment.take_if(|it| {
+            let mut owners = it.metadata.owner_references.iter().flatten();
+            owners.any(|owner| owner.uid != uid)
+        });
+        let Some(deployment) = app.deployment.as_mut().filter(|_| !app.is_frozen) else {
+            app.pods.retain(|_| app.is_frozen);
+            return *app != before;
+        };
+        let (spec, pods) = (deployment.spec.as_ref().unwrap(), &mut app.pods);
+        let (wanted, template) = (spec.replicas.unwrap() as usize, &spec.template);
+        let is_full = pods.len() < wanted && app.quota.is_some_and(|it| pods.len() >= it);
+        let old = pods.iter().position(|pod| pod != template);
+        if pods.len() > wanted {
+            pods.remove(old.unwrap_or(0));
+        } else if pods.len() < wanted && !is_full {
+            pods.push(template.clone());
+        } else if let Some(old) = old.filter(|_| runs(template)) {
+            pods[old] = template.clone();
+        }
+        let is_overdue =
+            !runs(template) && wanted > 0 && app.written_at + PROGRESS_DEADLINE <= self.now;
+        let conditions = [
+            is_overdue.then(|| json!({"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"})),
+            is_full.then(|| json!({"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"})),
+        ];
+        let status = json!({
+            "observedGeneration": deployment.metadata.generation,
+            "replicas": pods.len(),
+            "updatedReplicas": pods.iter().filter(|pod| *pod == template).count(),
+            "readyReplicas": pods.iter().filter(|pod| runs(pod)).count(),
+            "conditions": Vec::from_iter(conditions.into_iter().flatten()),
+        });
+        deployment.status = serde_json::from_value(status).unwrap();
+        let has_changed = *app != before;
+        if has_changed {
+            let version = self.fresh("v");
+            self.app
+                .deployment
+                .as_mut()
+                .unwrap()
+                .metadata
+                .resource_version = Some(version);
+        }
+        has_changed
+    }
+}
