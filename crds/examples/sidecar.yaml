@@ -1,11 +1,12 @@
-# Sidecar mode: three members, each in a pod with a worker that reaches it on localhost. Create the ServiceAccount
-# `mailer` first.
+# Sidecar mode: a worker whose first three pods also run the store. Create the ServiceAccount `mailer` first. To scale
+# the worker, add autoscalers/keda.yaml (by backlog) or autoscalers/hpa.yaml (by CPU).
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:
   name: mailer
 spec:
-  replicas: 3
+  # `replicas` is left to the autoscaler.
+  members: 3
   storage:
     size: 10Gi
   template:
@@ -24,7 +25,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          # The worker finds its member in TASKSTORE_ENDPOINTS and the CA to trust in TASKSTORE_CA_FILE.
+          # The worker finds the store in TASKSTORE_ENDPOINTS and the CA to trust in TASKSTORE_CA_FILE.
           image: registry.example/mailer:1
           ports:
             - name: metrics
