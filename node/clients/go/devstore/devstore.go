@@ -4,10 +4,12 @@ package devstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
-	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,6 +27,8 @@ type Server struct {
 	Store *taskstore.Store
 	// Endpoint is the value of TASKSTORE_ENDPOINTS for other clients.
 	Endpoint string
+
+	skips *clock
 }
 
 // Start starts an empty store on a free port. The binary is $TASKSTORE, or taskstore on the PATH.
@@ -55,65 +59,76 @@ func Start(t testing.TB) *Server {
 	server.Store, err = taskstore.New(taskstore.Config{Endpoints: []string{server.Endpoint}})
 	check(err)
 	t.Cleanup(server.Store.Close)
+	server.clock()
 	return &server
 }
 
-// Drain runs a worker of this store until the queues have no unfinished task. Delays and backoffs are skipped. If ctx
-// has no deadline, Drain fails after 30 seconds.
+// Drain runs a worker of this store until the queues have no unfinished task. Their delays, backoffs and timed group
+// pauses are skipped, in the order in which they are due.
+//
+// When ctx ends, or after 30 seconds if it has no deadline, the error says what the tasks wait for.
 func (s *Server) Drain(ctx context.Context, worker *taskstore.Worker, queue string, more ...string) error {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(defaultTimeout)
+	return s.serve(ctx, worker, append([]string{queue}, more...), s.clock().drainStep)
+}
+
+// Advance skips this much time, and runs a worker of this store until it has done all that became due. Unlike
+// [Server.Drain], it covers the timers of all queues, and also expires records.
+func (s *Server) Advance(ctx context.Context, worker *taskstore.Worker, duration time.Duration) error {
+	if duration < 0 {
+		return fmt.Errorf("devstore: the duration must not be negative, got %v", duration)
 	}
-	ctx, stop := context.WithDeadline(ctx, deadline)
+	skipped := s.clock().skipped + duration
+	return s.serve(ctx, worker, worker.Queues(), func(ctx context.Context, queues []string) (bool, error) {
+		return s.clock().advanceStep(ctx, queues, skipped)
+	})
+}
+
+// clock is created on first use, because a test may build its own Server.
+func (s *Server) clock() *clock {
+	if s.skips == nil {
+		s.skips = &clock{store: s.Store, endpoint: s.Endpoint, skippedBefore: map[timer]time.Duration{}}
+	}
+	return s.skips
+}
+
+type step func(ctx context.Context, queues []string) (done bool, err error)
+
+// serve runs the worker until a step is done.
+func (s *Server) serve(ctx context.Context, worker *taskstore.Worker, queues []string, step step) error {
+	ctx, stop := context.WithCancel(ctx)
+	// The worker outlasts ctx, so that the error shows its running tasks.
+	working, stopWorker := context.WithCancel(context.WithoutCancel(ctx))
 	stopped := make(chan error)
 	go func() {
-		err := worker.Run(ctx)
+		err := worker.Run(working)
 		stop()
 		stopped <- err
 	}()
-	err := s.untilEmpty(ctx, append([]string{queue}, more...))
-	stop()
+	err := s.poll(ctx, queues, step)
+	stopWorker()
 	return cmp.Or(<-stopped, err)
 }
 
-func (s *Server) untilEmpty(ctx context.Context, queues []string) error {
+func (s *Server) poll(ctx context.Context, queues []string, step step) error {
+	clock, calls := s.clock(), context.WithoutCancel(ctx)
+	clock.mu.Lock()
+	defer clock.mu.Unlock()
+	clock.timeoutStart, clock.fewestTimers = time.Now(), math.MaxInt
 	for {
-		left, err := s.advance(context.WithoutCancel(ctx), queues)
-		if err != nil || len(left) == 0 {
+		if done, err := step(calls, queues); done || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("devstore: unfinished tasks in %q: %w", left, ctx.Err())
-		case <-time.After(pollInterval):
+		cause := ctx.Err()
+		if _, hasDeadline := ctx.Deadline(); !hasDeadline && time.Since(clock.timeoutStart) > defaultTimeout {
+			cause = context.DeadlineExceeded
 		}
+		if cause != nil {
+			waits, left, err := clock.explain(calls, queues)
+			message := strings.Join(append(waits, fmt.Sprintf("unfinished tasks in %q", left)), "; ")
+			return fmt.Errorf("devstore: %s: %w", message, errors.Join(cause, err))
+		}
+		clock.mu.Unlock()
+		time.Sleep(pollInterval)
+		clock.mu.Lock()
 	}
-}
-
-// advance makes delayed tasks available, and returns the queues that have unfinished tasks.
-func (s *Server) advance(ctx context.Context, queues []string) ([]string, error) {
-	var left []string
-	states := []taskstore.State{taskstore.StateScheduled, taskstore.StateRetryable}
-	// One read for all queues, because a handler may create a task in another.
-	for listed, err := range s.Store.Queues(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		if !slices.Contains(queues, listed.Queue) {
-			continue
-		}
-		stats := listed.Stats
-		delayed := stats.Scheduled + stats.Retryable
-		if delayed > 0 {
-			filter := taskstore.Filter{Queue: listed.Queue, States: states}
-			if _, err := s.Store.Act(ctx, taskstore.ActionRun, filter); err != nil {
-				return nil, err
-			}
-		}
-		if delayed+stats.Available+stats.Running+stats.Pending > 0 {
-			left = append(left, listed.Queue)
-		}
-	}
-	return left, nil
 }

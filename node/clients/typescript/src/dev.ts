@@ -5,14 +5,18 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Store } from "./client/store.js";
 import { performance, sleep } from "./clock.js";
+import { DevClock } from "./dev-clock.js";
+import { integer } from "./protocol/codec.js";
 import { nameOf, type QueueRef } from "./queue.js";
 import type { Worker } from "./worker/worker.js";
 
 const POLL_MS = 10;
+const TIMEOUT_MS = 30_000;
 
 /** The client of a store that runs for one test. */
 export class DevStore extends Store {
   readonly #stop: () => Promise<unknown>;
+  readonly #clock = new DevClock(this);
 
   private constructor(
     /** The value of `TASKSTORE_ENDPOINTS` for other clients. */
@@ -46,21 +50,23 @@ export class DevStore extends Store {
     throw new Error("`taskstore dev --temporary` did not start: see its error on stderr");
   }
 
-  /** Runs a worker of this store until the queues have no unfinished task. Delays and backoffs are skipped. */
-  async drain(worker: Worker, queues: readonly QueueRef[], { timeoutMs = 30_000 } = {}): Promise<void> {
-    const deadline = performance.now() + timeoutMs;
-    const serving = worker.serve();
-    try {
-      for (;;) {
-        await Promise.race([serving, sleep(POLL_MS)]);
-        const left = await this.#advance(queues.map(nameOf));
-        if (left.length === 0) return;
-        if (performance.now() > deadline)
-          throw new Error(`unfinished tasks after ${timeoutMs} ms in: ${left.join(", ")}`);
-      }
-    } finally {
-      await worker.stop();
-    }
+  /**
+   * Runs a worker of this store until the queues have no unfinished task. Their delays, backoffs and timed group pauses
+   * are skipped, in the order in which they are due. After `timeoutMs`, the error says what the tasks wait for.
+   */
+  async drain(worker: Worker, queues: readonly QueueRef[], { timeoutMs = TIMEOUT_MS } = {}): Promise<void> {
+    const names = queues.map(nameOf);
+    await this.#serve(worker, names, () => this.#clock.drainStep(names), timeoutMs);
+  }
+
+  /**
+   * Skips this much time, and runs a worker of this store until it has done all that became due. Unlike `drain`, it
+   * covers the timers of all queues, and also expires records.
+   */
+  async advance(worker: Worker, durationMs: number, { timeoutMs = TIMEOUT_MS } = {}): Promise<void> {
+    const names = worker.router.queues().map(({ name }) => name);
+    const skippedMs = this.#clock.skippedMs + integer("durationMs", durationMs);
+    await this.#serve(worker, names, () => this.#clock.advanceStep(names, skippedMs), timeoutMs);
   }
 
   /** Stops the store and deletes its data. */
@@ -69,17 +75,20 @@ export class DevStore extends Store {
     await this.#stop();
   }
 
-  /** Makes delayed tasks available, and returns the queues that have unfinished tasks. */
-  async #advance(names: string[]): Promise<string[]> {
-    const left = [];
-    // One read for all queues, because a handler may create a task in another.
-    for await (const { queue, stats } of this.queues()) {
-      if (!names.includes(queue)) continue;
-      const delayed = stats.scheduled + stats.retryable;
-      if (delayed > 0) await this.act("RUN", queue, { states: ["SCHEDULED", "RETRYABLE"] });
-      if (delayed + stats.available + stats.running + stats.pending > 0) left.push(queue);
+  /** Runs the worker until a step returns true. */
+  async #serve(worker: Worker, queues: string[], step: () => Promise<boolean>, timeoutMs: number): Promise<void> {
+    this.#clock.restartTimeout();
+    const serving = worker.serve();
+    try {
+      do {
+        await Promise.race([serving, sleep(POLL_MS)]);
+        if (await step()) return;
+      } while (performance.now() <= this.#clock.timeoutStart + timeoutMs);
+      const { reasons, left } = await this.#clock.explain(queues);
+      throw new Error([...reasons, `unfinished tasks after ${timeoutMs} ms in: ${left.join(", ")}`].join("; "));
+    } finally {
+      await worker.stop();
     }
-    return left;
   }
 }
 

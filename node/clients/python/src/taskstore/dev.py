@@ -10,12 +10,18 @@ import subprocess
 import sysconfig
 import time
 from concurrent.futures import Future
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from . import clock
+from ._dev_clock import DevClock
 from .client.store import Store
+from .protocol.wire import Seconds, milliseconds
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .worker import Worker
 
 __all__ = ["DevStore"]
@@ -42,46 +48,64 @@ class DevStore(Store):
             raise RuntimeError("`taskstore dev --temporary` did not start: see its error on stderr")
         self.endpoint = banner.split()[1]
         """The value of `TASKSTORE_ENDPOINTS` for other clients."""
-        # The environment may have the credentials of another store.
-        super().__init__(self.endpoint, ca_file="", certificate_file="", key_file="", token_file="")
+        # The environment may have the credentials of another store. A worker would look there for a None.
+        empty: dict[str, Any] = dict.fromkeys(("ca_file", "certificate_file", "key_file", "token_file"), "")
+        super().__init__(self.endpoint, **empty)
+        self.settings = replace(self.settings, **empty)
+        self._clock = DevClock(self)
 
     def drain(self, worker: Worker, queue: str, *queues: str, timeout: float = 30) -> None:
         """Run the worker on this store until the queues have no unfinished task.
 
-        Delays and backoffs are skipped. Raises `TimeoutError` after `timeout` seconds.
+        Their delays, backoffs and timed group pauses are skipped, in the order in which they are due. After
+        `timeout` seconds, a `TimeoutError` says what the tasks wait for.
         """
         asyncio.run(self.drain_async(worker, queue, *queues, timeout=timeout))
 
     async def drain_async(self, worker: Worker, queue: str, *queues: str, timeout: float = 30) -> None:
         """Like `drain`, inside an event loop."""
+        await self._serve(worker, {queue, *queues}, self._clock.drain_step, timeout)
+
+    def advance(self, worker: Worker, duration: Seconds, *, timeout: float = 30) -> None:
+        """Skip this much time, and run the worker on this store until it has done all that became due.
+
+        Unlike `drain`, it covers the timers of all queues, and also expires records.
+        """
+        asyncio.run(self.advance_async(worker, duration, timeout=timeout))
+
+    async def advance_async(self, worker: Worker, duration: Seconds, *, timeout: float = 30) -> None:
+        """Like `advance`, inside an event loop."""
+        if milliseconds(duration) < 0:
+            raise ValueError(f"duration must not be negative, but is {duration}")
+        skipped = self._clock.skipped + milliseconds(duration) / 1_000
+        await self._serve(
+            worker, set(worker._weights), partial(self._clock.advance_step, skipped=skipped), timeout
+        )
+
+    async def _serve(
+        self, worker: Worker, queues: set[str], step: Callable[[set[str]], bool], seconds: float
+    ) -> None:
+        """Run the worker until a step returns true."""
+
+        def poll() -> bool:
+            time.sleep(_POLL_SECONDS)  # The event loop's timers stop if a test freezes the clock.
+            return step(queues)
+
         # Applications create their worker at import, before this store exists.
         worker = copy.copy(worker)
         worker._store, worker._stop = self, Future()
         serving = asyncio.create_task(worker.serve())
-        deadline = clock.monotonic() + timeout
+        self._clock.restart_timeout()
         try:
-            while not serving.done() and (left := await asyncio.to_thread(self._advance, {queue, *queues})):
-                if clock.monotonic() > deadline:
-                    raise TimeoutError(f"unfinished tasks after {timeout} s in: {', '.join(left)}")
+            while not serving.done() and not await asyncio.to_thread(poll):
+                if clock.monotonic() > self._clock.timeout_start + seconds:
+                    reasons, left = self._clock.explain(queues)
+                    raise TimeoutError(
+                        "; ".join([*reasons, f"unfinished tasks after {seconds} s in: {', '.join(left)}"])
+                    )
         finally:
             worker.stop()
             await serving
-
-    def _advance(self, queues: set[str]) -> list[str]:
-        """Make delayed tasks available, and return the queues that have unfinished tasks."""
-        # The event loop's timers stop if a test freezes the clock.
-        time.sleep(_POLL_SECONDS)
-        left = []
-        # One read for all queues, because a handler may create a task in another.
-        for listed in self.queues(limit=None):
-            if listed.name not in queues:
-                continue
-            stats = listed.stats
-            if delayed := stats["scheduled"] + stats["retryable"]:
-                self.act("RUN", listed.name, states=("SCHEDULED", "RETRYABLE"))
-            if delayed + stats["available"] + stats["running"] + stats["pending"]:
-                left.append(listed.name)
-        return left
 
     def close(self) -> None:
         """Stop the store and delete its data."""
