@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 from collections import deque
+from concurrent.futures import wait
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -179,7 +180,11 @@ class Process(asyncio.Protocol):
         self._process.terminate()
         kill = threading.Timer(CLEANUP_SECONDS, self._kill)
         kill.daemon = True
-        kill.start()
+        try:
+            kill.start()
+        except RuntimeError:  # Python 3.12 starts no thread in an exit hook.
+            wait([self.exit_code], CLEANUP_SECONDS)
+            self._kill()
 
     def _kill(self) -> None:
         if not self.exit_code.done():
