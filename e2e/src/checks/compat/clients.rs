@@ -46,6 +46,7 @@ const TYPESCRIPT_PROGRAMS: &str = "test/compat-workflows.test.ts";
 const GO_PROGRAMS: &str = "compat_workflows_test.go";
 /// It calls unexported functions, whose signatures may change. So today's version replaces it.
 const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
+const GO_FIXTURE: &str = "devstore";
 
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
 const OUTDATED: [[&str; 3]; 1] = [
@@ -134,11 +135,15 @@ impl Today {
 
     async fn go_tests(&self, root: &Path) -> Result<()> {
         update(root, GO, |name| {
-            name == GO_PRIVATE_TESTS || !name.ends_with("_test.go") && name != "testdata"
+            let has_tests = name.ends_with("_test.go") || ["testdata", GO_FIXTURE].contains(&name);
+            name == GO_PRIVATE_TESTS || !has_tests
         })
         .await?;
-        let mut tests = go(["test", "-count=1", "-parallel=8"]);
-        tests.args(self.is_sample.then_some("-run=Workflow|Release|Payload"));
+        let fixture = format!("{GO}/{GO_FIXTURE}");
+        update(root, &fixture, |name| !name.ends_with("_test.go")).await?;
+        let mut tests = go(["test", "-count=1", "-parallel=8", ".", "./devstore"]);
+        let sample = "-run=Workflow|Release|Payload|Drain";
+        tests.args(self.is_sample.then_some(sample));
         output(
             tests
                 .current_dir(root.join(GO))
