@@ -177,8 +177,8 @@ test("on-call retries a task and is in the audit log, and no other site can use 
   await page.getByText(`"${SECRET}"`).waitFor();
   await page.getByRole("button", { name: "Retry", exact: true }).click();
   await page.getByRole("button", { name: "Cancel", exact: true }).waitFor();
-  const { caller, result, request } = auditLog().find((line) => line.action === "run");
-  assert.deepEqual([caller, result, JSON.parse(request).id], ["user on-call@example.com", "OK", "retried"]);
+  const { caller, result, request } = auditLog().find((line) => line.action === "act");
+  assert.deepEqual([caller, result, JSON.parse(request).ids], ["user on-call@example.com", "OK", ["retried"]]);
 
   // Another port is the same site for cookies, like a subdomain, so only the store can stop this.
   const action = `${PROXY}${NAMESPACE}/tasks/retried:cancel`;

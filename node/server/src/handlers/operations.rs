@@ -137,13 +137,15 @@ operations! {
         POST "/v1/namespaces/{namespace}/tasks:act"
         => |request, context| (search::act(request, context.level)?, responses::act);
     GetRequest -> Task, Monitor,
-        GET "/v1/namespaces/{namespace}/tasks/{id}"
+        GET "/v1/namespaces/{namespace}/tasks/{id}",
+        GET "/v1/namespaces/{namespace}/tasks:get"
         => |request, _| (tasks::get(request)?, responses::get);
     ListRequest -> ListResponse, Monitor,
         GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
         => |request, _| search::list(request)?;
     GetWorkflowRequest -> Workflow, Monitor,
-        GET "/v1/namespaces/{namespace}/workflows/{id}"
+        GET "/v1/namespaces/{namespace}/workflows/{id}",
+        GET "/v1/namespaces/{namespace}/workflows:get"
         => |request, _| workflows::get(request)?;
     ListWorkflowsRequest -> ListWorkflowsResponse, Monitor,
         GET "/v1/namespaces/{namespace}/workflows"

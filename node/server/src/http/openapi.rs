@@ -103,6 +103,9 @@ impl Schemas {
         };
         // Operation ids must be unique, so further routes get a suffix.
         let id = match operation.routes.first() {
+            Some(first) if first.path != route.path && route.path.ends_with(":get") => {
+                format!("{}_by_query", operation.name)
+            }
             Some(first) if first.path != route.path => {
                 format!(
                     "{}_of_{}",

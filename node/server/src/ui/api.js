@@ -1,10 +1,12 @@
 // Calls the store's HTTP API.
 
 /** @import { Listed, Page, Query, Task } from "./types.js" */
-import { queryString } from "./urls.js";
+import { queryString, resource } from "./urls.js";
 
 export const API_PAGE_MAX = 1_000;
 const TOKEN_KEY = "taskstore-token";
+const INVALID_NAME =
+  "A namespace or queue name must have 1 to 63 characters from A-Z a-z 0-9 _ . - and no leading dot.";
 
 export class ApiError extends Error {
   /**
@@ -52,22 +54,26 @@ export const withoutBytes = (task) => ({ ...task, payload: "", result: "" });
 /** @type {<T>(response: Response) => Promise<T>} */
 const json = (response) => response.json();
 
-/** @type {<T>(route: string, options: RequestInit) => Promise<T>} */
-async function request(route, options) {
+/** @type {<T>(route: string, options: RequestInit, query?: Query) => Promise<T>} */
+async function request(route, options, query = {}) {
+  // A proxy may decode escapes, merge slashes and resolve dots. A path of valid names has none of these.
+  if (/%|\/[/.]/.test(route)) throw new ApiError(400, { detail: INVALID_NAME, reason: "INVALID_FIELD" });
   // Tokens are only accepted and sent over HTTPS or loopback.
   const token = isSecureContext && sessionStorage.getItem(TOKEN_KEY);
   // With this Accept header, a sign-in proxy returns 401 instead of redirecting to the provider.
   const headers = { Accept: "application/json", ...(token && { Authorization: `Bearer ${token}` }) };
-  const response = await fetch(`../v1/${route}`, { cache: "no-store", headers, ...options }).catch(() => {
+  const url = `../v1/${route}${queryString(query)}`;
+  const response = await fetch(url, { cache: "no-store", redirect: "manual", headers, ...options }).catch(() => {
     throw new Error("Cannot reach the store.");
   });
+  if (response.type === "opaqueredirect") throw new Error("A proxy redirected the request. Reload the page.");
   if (response.ok) return json(response);
   const problem = await /** @type {Promise<object>} */ (json(response)).catch(() => ({}));
   throw new ApiError(response.status, problem);
 }
 
 /** @type {<T>(route: string, query?: Query, signal?: AbortSignal) => Promise<T>} */
-export const get = (route, query = {}, signal) => request(route + queryString(query), { signal });
+export const get = (route, query = {}, signal) => request(route, { signal }, query);
 
 /** @type {<T>(route: string, body?: object, signal?: AbortSignal) => Promise<T>} */
 export const post = (route, body = {}, signal) =>
@@ -76,8 +82,20 @@ export const post = (route, body = {}, signal) =>
 /** @type {<T>(route: string, body: object) => Promise<T>} */
 export const put = (route, body) => request(route, { method: "PUT", body: JSON.stringify(body) });
 
-/** @type {<T>(route: string) => Promise<T>} */
-export const remove = (route) => request(route, { method: "DELETE" });
+/** @type {(task: Pick<Task, "namespace" | "id">, query?: Query) => Promise<Task>} */
+export const getTask = ({ namespace, id }, query) => get(`${resource(namespace, "tasks")}:get`, { id, ...query });
+
+/**
+ * @param {Pick<Task, "namespace" | "id">} task
+ * @param {"RUN" | "CANCEL" | "DELETE"} action
+ */
+export async function actOnTask({ namespace, id }, action) {
+  /** @type {{ results: { done: { workflow_continues: boolean }, error?: { message: string } }[] }} */
+  const { results } = await post(`${resource(namespace, "tasks")}:act`, { action, ids: [id] });
+  const [{ done, error }] = results;
+  if (error) throw new Error(error.message);
+  return done;
+}
 
 /**
  * Gets one page of the list `field` of the resource `parent`, or of the whole store if that is empty.

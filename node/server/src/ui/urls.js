@@ -5,7 +5,10 @@
 /** @type {(...parts: string[]) => string} */
 export const path = (...parts) => parts.map(encodeURIComponent).join("/");
 
-/** @type {(...parts: string[]) => string} */
+/**
+ * Takes only names. Task ids, record keys and groups go in the query or body, because proxies rewrite paths.
+ * @type {(...parts: string[]) => string}
+ */
 export const resource = (...parts) => `namespaces/${path(...parts)}`;
 
 /**

@@ -143,7 +143,10 @@ async fn every_response_matches_the_document() {
                 );
             }
             let (status, response) = match method.as_str() {
-                "get" => port.http(Method::GET, &path, "").await,
+                "get" => {
+                    port.http(Method::GET, &path.replace(":get", ":get?id=a"), "")
+                        .await
+                }
                 "put" => {
                     let takes_json =
                         !operation["requestBody"]["content"]["application/json"].is_null();

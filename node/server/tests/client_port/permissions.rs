@@ -321,6 +321,10 @@ async fn every_operation_needs_its_permissions() {
             let path = route.path.replace("{namespace}", "n").replace("{id}", "a");
             let path = path.replace("{queue}", "q").replace("{queues}", "q");
             let path = path.replace("{key}", "a").replace("{name}", "s");
+            let path = match route.method == http::Method::GET {
+                true => path.replace(":get", ":get?id=a"),
+                false => path,
+            };
             let send = HttpCall {
                 method: route.method.clone(),
                 path,

@@ -1,14 +1,14 @@
 // The buttons on a task's page.
 
 /** @import { Content, Task, Workflow } from "../types.js" */
-import { post, remove } from "../api.js";
+import { actOnTask } from "../api.js";
 import { button } from "../components.js";
 import { askToConfirm } from "../dialog.js";
 import { byId, h } from "../dom.js";
 import { goTo, refresh } from "../live.js";
 import { notify } from "../messages.js";
 import { UNFINISHED } from "../states.js";
-import { queueUrl, resource } from "../urls.js";
+import { queueUrl } from "../urls.js";
 import { retryWorkflow } from "../workflow/actions.js";
 import { awaitsRedrive, isBlocked, isStopped, otherUnfinished } from "../workflow/steps.js";
 import { createTask } from "./editor.js";
@@ -18,7 +18,6 @@ import { createTask } from "./editor.js";
  * @type {(task: Task, workflow: Workflow | Error | undefined, signal: AbortSignal) => Content}
  */
 export function taskButtons(task, workflow, signal) {
-  const route = resource(task.namespace, "tasks", task.id);
   const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state);
   const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state);
 
@@ -26,10 +25,9 @@ export function taskButtons(task, workflow, signal) {
   const confirm = (label, ...warning) =>
     askToConfirm(label, "destructive", h("p", { class: "danger" }, warning), signal);
 
-  /** @type {(verb: string) => Promise<void>} */
-  async function send(verb) {
-    /** @type {{ workflow_continues: boolean }} */
-    const { workflow_continues } = await post(`${route}:${verb}`);
+  /** @type {(action: "RUN" | "CANCEL") => Promise<void>} */
+  async function send(action) {
+    const { workflow_continues } = await actOnTask(task, action);
     if (workflow_continues) notify("Cancelled this step only. Other steps of its workflow go on.");
     byId("title").focus();
     refresh();
@@ -41,7 +39,7 @@ export function taskButtons(task, workflow, signal) {
       isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
       mayGoOn && "Earlier, parallel and cleanup steps go on. To stop them too, go back and cancel the workflow.",
     ];
-    if (!warnings.some(Boolean) || (await confirm("Cancel the step", warnings))) await send("cancel");
+    if (!warnings.some(Boolean) || (await confirm("Cancel the step", warnings))) await send("CANCEL");
   }
 
   async function rerun() {
@@ -56,14 +54,14 @@ export function taskButtons(task, workflow, signal) {
   async function deleteTask() {
     const effect = task.step && task.parent && " Later steps that need this one will not run.";
     if (!(await confirm("Delete the task", "Deleting cannot be undone.", effect))) return;
-    await remove(route);
+    await actOnTask(task, "DELETE");
     goTo(queueUrl(task));
   }
 
   return [
     isBlocked(task)
       ? canRetry && button("Retry workflow", () => retryWorkflow(task, signal), "primary")
-      : (canRetry || canRunNow) && button(canRetry ? "Retry" : "Run now", () => send("run"), "primary"),
+      : (canRetry || canRunNow) && button(canRetry ? "Retry" : "Run now", () => send("RUN"), "primary"),
     (UNFINISHED.includes(task.state) || awaitsRedrive(task)) &&
       button(workflow ? "Cancel this step only" : "Cancel", cancel),
     button("Rerun", rerun),

@@ -1,7 +1,7 @@
 // One task: its state, fields, errors and payload.
 
 /** @import { Content, Group, Route, Task, View, Workflow } from "../types.js" */
-import { get, hasReason, ifAllowed, listNamespaces, withoutBytes } from "../api.js";
+import { get, getTask, hasReason, ifAllowed, listNamespaces, withoutBytes } from "../api.js";
 import {
   breadcrumb,
   details,
@@ -22,7 +22,6 @@ import { taskButtons } from "../task/actions.js";
 import { attemptsSection } from "../task/attempts.js";
 import { explainState } from "../task/explanation.js";
 import { workflowNote, workflowOf } from "../task/workflow.js";
-import { resource } from "../urls.js";
 
 /** @typedef {Record<string, { description?: string }>} Schema */
 
@@ -134,7 +133,6 @@ function taskBody(task, mayRead, workflow, group) {
 
 /** @type {(route: Route) => View} */
 export function taskView({ segments: [namespace, id], signal }) {
-  const route = resource(namespace, "tasks", id);
   /** @type {Task | undefined} */
   let task;
   /** @type {Group | undefined} */
@@ -148,8 +146,7 @@ export function taskView({ segments: [namespace, id], signal }) {
     title: id,
     async load() {
       // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
-      /** @type {Task} */
-      const basic = await get(route);
+      const basic = await getTask({ namespace, id });
       workflow = await workflowOf(basic, signal);
       // The task's wait reason does not say whether its queue or its group is paused.
       if (basic.group && UNFINISHED.includes(basic.state))
@@ -157,8 +154,7 @@ export function taskView({ segments: [namespace, id], signal }) {
       const current = JSON.stringify(basic);
       if (current === version) return;
       taskSchema ??= await loadTaskSchema();
-      /** @type {Task | undefined} */
-      const full = mayRead ? await ifAllowed(get(route, { view: "FULL" })) : undefined;
+      const full = mayRead ? await ifAllowed(getTask(basic, { view: "FULL" })) : undefined;
       [task, mayRead] = [full ?? withoutBytes(basic), full !== undefined];
       version = current;
     },
@@ -180,7 +176,7 @@ export async function findTask(typed) {
   if (rest.length > 0) candidates.unshift([first, rest.join("/")]);
   for (const [namespace, id] of candidates) {
     try {
-      return await get(resource(namespace, "tasks", id));
+      return await getTask({ namespace, id });
     } catch (error) {
       if (!hasReason(error, "TASK_NOT_FOUND", "INVALID_FIELD")) throw error;
     }

@@ -13,7 +13,7 @@ const DRAWN_PAGES_MAX = 20;
  * @type {(id: WorkflowId, signal: AbortSignal) => Promise<Workflow>}
  */
 export const readSummary = ({ namespace, id }, signal) =>
-  get(resource(namespace, "workflows", id), { page_size: 1 }, signal);
+  get(`${resource(namespace, "workflows")}:get`, { id, page_size: 1 }, signal);
 
 /**
  * The counts are those of the first page. The result has a page token if `pagesMax` has left steps out.
@@ -22,7 +22,7 @@ export const readSummary = ({ namespace, id }, signal) =>
 export async function readSteps({ namespace, id }, states, signal, pagesMax = Infinity) {
   /** @type {(page_token: string) => Promise<Workflow>} */
   const read = (page_token) =>
-    get(resource(namespace, "workflows", id), { states, page_size: API_PAGE_MAX, page_token }, signal);
+    get(`${resource(namespace, "workflows")}:get`, { id, states, page_size: API_PAGE_MAX, page_token }, signal);
   const workflow = await read("");
   for (let pages = 1; workflow.next_page_token && pages < pagesMax; pages++) {
     const { steps, next_page_token } = await read(workflow.next_page_token);
