@@ -40,11 +40,8 @@ pub fn bench_redis() -> Command {
 
 /// Writes the files that are generated from the `.proto` files, the CRDs' types and the CLI.
 pub async fn generate() -> Result<()> {
-    let protogen = || cargo(&["run", "--quiet", "--bin=protogen"]);
-    succeeded(&mut protogen()).await?;
+    succeeded(&mut cargo(&["run", "--quiet", "--bin=protogen"])).await?;
     succeeded(&mut cargo(&["run", "--quiet", "--bin=crdgen"])).await?;
     let mut cli = cargo(&["test", "--quiet", "--test=generated", "cli_reference"]);
-    succeeded(cli.env("UPDATE", "1")).await?;
-    // `docs/settings.md` also reads the references of the CLI and the CRDs.
-    succeeded(&mut protogen()).await
+    succeeded(cli.env("UPDATE", "1")).await
 }

@@ -33,7 +33,13 @@ func encodeTask(payload any, options Options) (v1.NewTask, error) {
 		if !options.NotBefore.IsZero() {
 			return v1.NewTask{}, errorf("INVALID_FIELD", "only one of Delay and NotBefore may be set")
 		}
+		if options.Delay > maxDelay {
+			return v1.NewTask{}, errorf("INVALID_FIELD", "Delay must be at most %v, got %v (API field not_before_ms)", maxDelay, options.Delay)
+		}
 		options.NotBefore = time.Now().Add(options.Delay)
+	}
+	if !options.ExpiresAt.IsZero() && !options.StartBy.IsZero() {
+		return v1.NewTask{}, errorf("INVALID_FIELD", "only one of ExpiresAt and StartBy may be set")
 	}
 	task := options.wire()
 	data, contentType, err := encode(payload)

@@ -77,7 +77,7 @@ func itemError(item *v1.ItemError) error {
 	if item == nil {
 		return nil
 	}
-	return &Error{Reason: item.Reason, Detail: item.Message}
+	return storeError(item.Reason, item.Message)
 }
 
 func (e *Error) Error() string { return "taskstore: " + e.Reason + ": " + e.Detail }

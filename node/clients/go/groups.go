@@ -31,10 +31,27 @@ func (s *Store) Groups(ctx context.Context, queue string, options GroupsOptions)
 	})
 }
 
-// SetGroup replaces a group's limits, which override the queue's limits per group.
+// Config returns the group's own limits.
+func (g GroupInfo) Config() GroupConfig {
+	wire := g.Limits.wire()
+	return readGroupConfig(&wire)
+}
+
+// ConfigureGroup replaces a group's limits, which override the queue's limits per group.
+func (s *Store) ConfigureGroup(ctx context.Context, queue, group string, config GroupConfig) (GroupInfo, error) {
+	return s.setGroup(ctx, queue, group, config.wire())
+}
+
+// SetGroup is [Store.ConfigureGroup] with the earlier names of the limits.
+//
+// Deprecated: Use [Store.ConfigureGroup].
 func (s *Store) SetGroup(ctx context.Context, queue, group string, limits GroupLimits) (GroupInfo, error) {
-	wire := limits.wire()
-	return fetch(ctx, s, post(groupsPath(queue)+":set", &v1.SetGroupRequest{Group: group, Limits: &wire}), readGroupInfo)
+	info, err := s.setGroup(ctx, queue, group, limits.wire())
+	return info, inEarlierNames(err)
+}
+
+func (s *Store) setGroup(ctx context.Context, queue, group string, limits v1.GroupLimits) (GroupInfo, error) {
+	return fetch(ctx, s, post(groupsPath(queue)+":set", &v1.SetGroupRequest{Group: group, Limits: &limits}), readGroupInfo)
 }
 
 // PauseGroup stops the delivery of a group's tasks for the duration.

@@ -24,7 +24,7 @@ type LockOptions struct {
 	Lease time.Duration
 	// Holder is a name, for display only. Defaults to the host name.
 	Holder string
-	// Keep keeps the record's value for the next holder. Otherwise the record is deleted on release.
+	// Keep keeps the record's value for the next holder. Otherwise the record is deleted on unlock.
 	Keep bool
 }
 
@@ -36,7 +36,7 @@ type LockOptions struct {
 func (s *Store) Lock(ctx context.Context, key string, options LockOptions, fn func(context.Context, Lease) error) (err error) {
 	host, _ := os.Hostname()
 	l := lock{store: s, duration: cmp.Or(options.Lease, defaultLockLease)}
-	acquire := Acquire{Key: key, Holder: cmp.Or(options.Holder, host), Lease: l.duration, Drop: !options.Keep}
+	acquire := Acquire{Key: key, Holder: cmp.Or(options.Holder, host), Lease: l.duration, Ephemeral: !options.Keep}
 	if err := l.acquire(ctx, acquire, cmp.Or(options.Wait, math.MaxInt64)); err != nil {
 		return err
 	}

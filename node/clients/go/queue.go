@@ -42,6 +42,9 @@ func (q Queue[P, R]) fill(options Options) Options {
 	if options.Delay != 0 || !options.NotBefore.IsZero() {
 		filled.Delay, filled.NotBefore = 0, time.Time{}
 	}
+	if !options.ExpiresAt.IsZero() || !options.StartBy.IsZero() {
+		filled.ExpiresAt, filled.StartBy = time.Time{}, time.Time{}
+	}
 	from, to := reflect.ValueOf(options), reflect.ValueOf(&filled).Elem()
 	for i := range from.NumField() {
 		if !from.Field(i).IsZero() {

@@ -19,6 +19,12 @@ func (s *Store) Queue(ctx context.Context, queue string) (QueueInfo, error) {
 	return fetch(ctx, s, get(queuePath(queue), nil), readQueueInfo)
 }
 
+// Config returns the queue's settings.
+func (q QueueInfo) Config() QueueConfig {
+	wire := q.Settings.wire()
+	return readQueueConfig(&wire)
+}
+
 // Stats returns a queue's task counts.
 func (s *Store) Stats(ctx context.Context, queue string) (QueueStats, error) {
 	return fetch(ctx, s, get(queuePath(queue)+"/stats", nil), readQueueStats)
@@ -32,9 +38,29 @@ func (s *Store) Queues(ctx context.Context, prefix string) iter.Seq2[ListedQueue
 	})
 }
 
-// SetQueue reads a queue's settings, lets update change them, and writes them back. Settings that are newer than this
-// client are kept. It is not atomic: of two concurrent updates, one may undo the other.
+// ConfigureQueue reads a queue's settings, lets update change them, and writes them back. Settings that are newer than
+// this client are kept. It is not atomic: of two concurrent updates, one may undo the other.
+func (s *Store) ConfigureQueue(ctx context.Context, queue string, update func(*QueueConfig)) (QueueInfo, error) {
+	return s.updateQueue(ctx, queue, func(rules *v1.QueueRules) v1.QueueRules {
+		config := readQueueConfig(rules)
+		update(&config)
+		return config.wire()
+	})
+}
+
+// SetQueue is [Store.ConfigureQueue] with the earlier names of the settings.
+//
+// Deprecated: Use [Store.ConfigureQueue].
 func (s *Store) SetQueue(ctx context.Context, queue string, update func(*QueueSettings)) (QueueInfo, error) {
+	info, err := s.updateQueue(ctx, queue, func(rules *v1.QueueRules) v1.QueueRules {
+		settings := readQueueSettings(rules)
+		update(&settings)
+		return settings.wire()
+	})
+	return info, inEarlierNames(err)
+}
+
+func (s *Store) updateQueue(ctx context.Context, queue string, update func(*v1.QueueRules) v1.QueueRules) (QueueInfo, error) {
 	found, err := call[struct{ Rules object }](ctx, s, get(queuePath(queue), nil))
 	if err != nil {
 		return QueueInfo{}, err
@@ -43,15 +69,14 @@ func (s *Store) SetQueue(ctx context.Context, queue string, update func(*QueueSe
 	if err := recode(found.Rules, &before); err != nil {
 		return QueueInfo{}, err
 	}
-	settings := readQueueSettings(&before)
-	update(&settings)
+	after := update(&before)
 	// Zero values are omitted from JSON, so the old values must be removed rather than overwritten.
 	var old object
 	if err := recode(before, &old); err != nil {
 		return QueueInfo{}, err
 	}
 	maps.DeleteFunc(found.Rules, func(name string, _ json.RawMessage) bool { return old[name] != nil })
-	if err := recode(settings.wire(), &found.Rules); err != nil {
+	if err := recode(after, &found.Rules); err != nil {
 		return QueueInfo{}, err
 	}
 	return fetch(ctx, s, request{method: http.MethodPut, path: queuePath(queue), body: found.Rules}, readQueueInfo)
@@ -100,7 +125,7 @@ func (s *Store) DeleteQueue(ctx context.Context, queue string, options DeleteQue
 		n := info.Stats
 		left := n.Pending + n.Scheduled + n.Available + n.Running + n.Retryable + n.Completed + n.Discarded + n.Cancelled
 		// The store clears the settings last, so they can outlive the last task.
-		if left == 0 && !info.Paused && info.Settings == (QueueSettings{}) {
+		if left == 0 && !info.Paused && info.Config() == (QueueConfig{}) {
 			return nil
 		}
 		if left >= previous {

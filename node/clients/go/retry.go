@@ -74,10 +74,8 @@ func rejection(url string, status int, header http.Header, body []byte) *failure
 		delete(problem, standard)
 	}
 	seconds, _ := strconv.ParseUint(header.Get("Retry-After"), 10, 16)
-	f := &failure{
-		err:        &Error{Reason: reason, Detail: detail, Facts: problem},
-		retryAfter: time.Duration(seconds) * time.Second,
-	}
+	f := &failure{err: storeError(reason, detail), retryAfter: time.Duration(seconds) * time.Second}
+	f.err.Facts = problem
 	switch reason {
 	case "NO_LEADER", "NOT_READY", "WRONG_INCARNATION":
 		f.remedy = failOver

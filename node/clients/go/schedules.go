@@ -20,7 +20,7 @@ type ScheduleOptions struct {
 	Every time.Duration
 	// Paused pauses the schedule. Otherwise an existing schedule keeps its state, so that a restart does not resume it.
 	Paused bool
-	// Task has the options of each task, except for ID, Delay, NotBefore, StartBy and Parent.
+	// Task has the options of each task, except for ID, Delay, NotBefore, ExpiresAt and Parent.
 	Task Options
 }
 

@@ -91,7 +91,9 @@ type Acquire struct {
 	Holder string
 	// Lease is the lease duration. Defaults to 30 seconds.
 	Lease time.Duration
-	// Drop deletes the record when the lease ends.
+	// Ephemeral deletes the record when the lease ends.
+	Ephemeral bool
+	// Deprecated: Use Ephemeral.
 	Drop bool
 }
 
@@ -118,7 +120,11 @@ func (a Add) effect(context.Context, *Store) (v1.Effect, error) {
 }
 
 func (a Acquire) effect(context.Context, *Store) (v1.Effect, error) {
-	return v1.Effect{Acquire: &v1.Acquire{Key: a.Key, Holder: a.Holder, LeaseMs: v1.Duration(a.Lease), Drop: a.Drop}}, nil
+	if a.Ephemeral && a.Drop {
+		return v1.Effect{}, errorf("INVALID_FIELD", "only one of Ephemeral and Drop may be set")
+	}
+	acquire := v1.Acquire{Key: a.Key, Holder: a.Holder, LeaseMs: v1.Duration(a.Lease), Drop: a.Ephemeral || a.Drop}
+	return v1.Effect{Acquire: &acquire}, nil
 }
 
 func (c createEffect) effect(ctx context.Context, s *Store) (v1.Effect, error) {

@@ -3,6 +3,7 @@
 package taskstore
 
 import (
+	"cmp"
 	"time"
 
 	v1 "taskstore.dev/go/internal/v1"
@@ -107,7 +108,7 @@ type Options struct {
 	Lease time.Duration
 
 	// Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over
-	// about 28 hours). At most 1,000. The API calls it attempts_max.
+	// about 28 hours). At most 1,000.
 	MaxAttempts int
 
 	// Deduplication key: if a task with this key is already waiting in the queue, nothing is created and
@@ -132,12 +133,14 @@ type Options struct {
 	// 128 bytes, no control characters.
 	Labels []string
 
-	// Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout. The
-	// API calls it run_ms_max.
+	// Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout.
 	Timeout time.Duration
 
 	// Time of the task's expiration: it is dead-lettered if no worker has started it by then; zero means
 	// never.
+	ExpiresAt time.Time
+
+	// Deprecated: Use ExpiresAt.
 	StartBy time.Time
 
 	// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
@@ -180,6 +183,7 @@ func readOptions(w *v1.NewTask) (m Options) {
 	m.Parent = w.Parent
 	m.Labels = w.Labels
 	m.Timeout = time.Duration(w.RunMsMax)
+	m.ExpiresAt = time.Time(w.StartByMs)
 	m.StartBy = time.Time(w.StartByMs)
 	m.NeedsSuccess = w.NeedsSuccess
 	m.Cleanup = w.Cleanup
@@ -204,7 +208,7 @@ func (m *Options) wire() (w v1.NewTask) {
 	w.Parent = m.Parent
 	w.Labels = m.Labels
 	w.RunMsMax = v1.Duration(m.Timeout)
-	w.StartByMs = v1.Time(m.StartBy)
+	w.StartByMs = v1.Time(cmp.Or(m.ExpiresAt, m.StartBy))
 	w.NeedsSuccess = m.NeedsSuccess
 	w.Cleanup = m.Cleanup
 	w.WaitsWith = m.WaitsWith
@@ -265,6 +269,9 @@ type TaskInfo struct {
 	Attempts int
 
 	// Number of lease expirations.
+	LeaseExpirations int
+
+	// Deprecated: Use LeaseExpirations.
 	Abandonments int
 
 	// Time at which the task was created.
@@ -320,6 +327,9 @@ type TaskInfo struct {
 
 	// Time of the task's expiration: it is dead-lettered if no worker has started it by then; zero means
 	// never.
+	ExpiresAt time.Time
+
+	// Deprecated: Use ExpiresAt.
 	StartBy time.Time
 
 	// Whether the task runs only if all its children complete.
@@ -370,6 +380,7 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.MaxAttempts = w.AttemptsMax
 	m.State = State(w.State)
 	m.Attempts = w.Attempts
+	m.LeaseExpirations = w.Abandonments
 	m.Abandonments = w.Abandonments
 	m.CreatedAt = time.Time(w.CreatedMs)
 	m.FinishedAt = time.Time(w.FinishedMs)
@@ -389,6 +400,7 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.Progress = w.Progress
 	m.Labels = w.Labels
 	m.Timeout = time.Duration(w.RunMsMax)
+	m.ExpiresAt = time.Time(w.StartByMs)
 	m.StartBy = time.Time(w.StartByMs)
 	m.NeedsSuccess = w.NeedsSuccess
 	m.StartedAt = time.Time(w.StartedMs)
@@ -436,7 +448,7 @@ type QueueInfo struct {
 
 	Paused bool
 
-	// Queue settings.
+	// Deprecated: Use the method Config.
 	Settings QueueSettings
 
 	Stats QueueStats
@@ -454,46 +466,43 @@ func readQueueInfo(w *v1.Queue) (m QueueInfo) {
 	return m
 }
 
-// QueueSettings are a queue's settings. 0 selects the default, which is unlimited unless stated
+// QueueConfig has a queue's settings. 0 selects the default, which is unlimited unless stated
 // otherwise.
-type QueueSettings struct {
+type QueueConfig struct {
 	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
-	// 40. At most 1,000. The API calls it attempts_max.
+	// 40. At most 1,000.
 	MaxAttempts int
 
 	// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
-	// attempts if that is higher. At most 1,000. The API calls it crashes_max.
-	MaxCrashes int
+	// attempts if that is higher. At most 1,000.
+	MaxLeaseExpirations int
 
 	// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
-	// second. At most 3,650 days. The API calls it retry_ms_first.
-	InitialBackoff time.Duration
+	// second. At most 3,650 days.
+	BackoffInitial time.Duration
 
-	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. The API calls it
-	// retry_ms_max.
-	MaxBackoff time.Duration
+	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days.
+	BackoffMax time.Duration
 
-	// Concurrency limit: the maximum number of running tasks, across all workers. The API calls it
-	// running_max.
-	Concurrency int
+	// Concurrency limit: the maximum number of running tasks, across all workers.
+	MaxConcurrency int
 
-	// Concurrency limit per group: the maximum number of running tasks in each group. The API calls it
-	// group_running_max.
-	GroupConcurrency int
+	// Concurrency limit per group: the maximum number of running tasks in each group.
+	MaxGroupConcurrency int
 
 	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
-	// 1,000,000. The API calls it starts_max.
+	// 1,000,000.
 	RateLimit int
 
-	// Rate limit period. Defaults to 1 second. At most 1 day. The API calls it starts_per_ms.
+	// Rate limit period. Defaults to 1 second. At most 1 day.
 	RatePeriod time.Duration
 
 	// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
-	// sooner. At most 90 days. The API calls it keep_ms.
+	// sooner. At most 90 days.
 	Retention time.Duration
 
 	// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
-	// maximum. At most 1,000,000. The API calls it keep_tasks.
+	// maximum. At most 1,000,000.
 	RetentionCount uint64
 
 	// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
@@ -509,11 +518,118 @@ type QueueSettings struct {
 	MaxBytes uint64
 
 	// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
-	// window. At most 1,000,000. The API calls it group_starts_max.
+	// window. At most 1,000,000.
 	GroupRateLimit int
 
-	// Period of the rate limit per group. Defaults to 1 second. At most 1 day. The API calls it
-	// group_starts_per_ms.
+	// Period of the rate limit per group. Defaults to 1 second. At most 1 day.
+	GroupRatePeriod time.Duration
+
+	// Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
+	// They take only spare storage, and are the first history to be evicted.
+	KeepPayloads bool
+}
+
+func readQueueConfig(w *v1.QueueRules) (m QueueConfig) {
+	if w == nil {
+		return m
+	}
+	m.MaxAttempts = w.AttemptsMax
+	m.MaxLeaseExpirations = w.CrashesMax
+	m.BackoffInitial = time.Duration(w.RetryMsFirst)
+	m.BackoffMax = time.Duration(w.RetryMsMax)
+	m.MaxConcurrency = w.RunningMax
+	m.MaxGroupConcurrency = w.GroupRunningMax
+	m.RateLimit = w.StartsMax
+	m.RatePeriod = time.Duration(w.StartsPerMs)
+	m.Retention = time.Duration(w.KeepMs)
+	m.RetentionCount = w.KeepTasks
+	m.Ordered = w.Ordered
+	m.MaxLength = w.MaxLength
+	m.MaxBytes = w.MaxBytes
+	m.GroupRateLimit = w.GroupStartsMax
+	m.GroupRatePeriod = time.Duration(w.GroupStartsPerMs)
+	m.KeepPayloads = w.KeepPayloads
+	return m
+}
+
+func (m *QueueConfig) wire() (w v1.QueueRules) {
+	w.AttemptsMax = m.MaxAttempts
+	w.CrashesMax = m.MaxLeaseExpirations
+	w.RetryMsFirst = v1.Duration(m.BackoffInitial)
+	w.RetryMsMax = v1.Duration(m.BackoffMax)
+	w.RunningMax = m.MaxConcurrency
+	w.GroupRunningMax = m.MaxGroupConcurrency
+	w.StartsMax = m.RateLimit
+	w.StartsPerMs = v1.Duration(m.RatePeriod)
+	w.KeepMs = v1.Duration(m.Retention)
+	w.KeepTasks = m.RetentionCount
+	w.Ordered = m.Ordered
+	w.MaxLength = m.MaxLength
+	w.MaxBytes = m.MaxBytes
+	w.GroupStartsMax = m.GroupRateLimit
+	w.GroupStartsPerMs = v1.Duration(m.GroupRatePeriod)
+	w.KeepPayloads = m.KeepPayloads
+	return w
+}
+
+// QueueSettings has a queue's settings. 0 selects the default, which is unlimited unless stated
+// otherwise.
+//
+// Deprecated: Use [QueueConfig].
+type QueueSettings struct {
+	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
+	// 40. At most 1,000.
+	MaxAttempts int
+
+	// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
+	// attempts if that is higher. At most 1,000.
+	MaxCrashes int
+
+	// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
+	// second. At most 3,650 days.
+	InitialBackoff time.Duration
+
+	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days.
+	MaxBackoff time.Duration
+
+	// Concurrency limit: the maximum number of running tasks, across all workers.
+	Concurrency int
+
+	// Concurrency limit per group: the maximum number of running tasks in each group.
+	GroupConcurrency int
+
+	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+	// 1,000,000.
+	RateLimit int
+
+	// Rate limit period. Defaults to 1 second. At most 1 day.
+	RatePeriod time.Duration
+
+	// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
+	// sooner. At most 90 days.
+	Retention time.Duration
+
+	// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
+	// maximum. At most 1,000,000.
+	RetentionCount uint64
+
+	// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
+	// until it finishes. Can be changed only while the queue has no unfinished tasks.
+	Ordered bool
+
+	// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
+	// would exceed it is rejected with QUEUE_FULL; retries and redrives never are.
+	MaxLength uint64
+
+	// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
+	// it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
+	MaxBytes uint64
+
+	// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
+	// window. At most 1,000,000.
+	GroupRateLimit int
+
+	// Period of the rate limit per group. Defaults to 1 second. At most 1 day.
 	GroupRatePeriod time.Duration
 
 	// Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
@@ -589,6 +705,9 @@ type QueueStats struct {
 	FailedTotal uint64
 
 	// Lease expirations.
+	LeaseExpirationsTotal uint64
+
+	// Deprecated: Use LeaseExpirationsTotal.
 	AbandonedTotal uint64
 
 	DiscardedTotal uint64
@@ -619,6 +738,7 @@ func readQueueStats(w *v1.QueueStatsResponse) (m QueueStats) {
 	m.CreatedTotal = w.CreatedTotal
 	m.CompletedTotal = w.CompletedTotal
 	m.FailedTotal = w.FailedTotal
+	m.LeaseExpirationsTotal = w.AbandonedTotal
 	m.AbandonedTotal = w.AbandonedTotal
 	m.DiscardedTotal = w.DiscardedTotal
 	m.PayloadBytes = w.PayloadBytes
@@ -672,7 +792,7 @@ func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
 type GroupInfo struct {
 	Group string
 
-	// The group's own limits.
+	// Deprecated: Use the method Config.
 	Limits GroupLimits
 
 	Paused bool
@@ -710,18 +830,50 @@ func readGroupInfo(w *v1.Group) (m GroupInfo) {
 	return m
 }
 
-// GroupLimits are the limits of one group. 0 selects the queue's setting.
+// GroupConfig has the limits of one group. 0 selects the queue's setting.
+type GroupConfig struct {
+	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
+	MaxConcurrency int
+
+	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+	// 1,000,000.
+	RateLimit int
+
+	// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
+	// second. At most 1 day.
+	RatePeriod time.Duration
+}
+
+func readGroupConfig(w *v1.GroupLimits) (m GroupConfig) {
+	if w == nil {
+		return m
+	}
+	m.MaxConcurrency = w.RunningMax
+	m.RateLimit = w.StartsMax
+	m.RatePeriod = time.Duration(w.StartsPerMs)
+	return m
+}
+
+func (m *GroupConfig) wire() (w v1.GroupLimits) {
+	w.RunningMax = m.MaxConcurrency
+	w.StartsMax = m.RateLimit
+	w.StartsPerMs = v1.Duration(m.RatePeriod)
+	return w
+}
+
+// GroupLimits has the limits of one group. 0 selects the queue's setting.
+//
+// Deprecated: Use [GroupConfig].
 type GroupLimits struct {
-	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one. The API calls
-	// it running_max.
+	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
 	Concurrency int
 
 	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
-	// 1,000,000. The API calls it starts_max.
+	// 1,000,000.
 	RateLimit int
 
-	// Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1
-	// second. At most 1 day. The API calls it starts_per_ms.
+	// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
+	// second. At most 1 day.
 	RatePeriod time.Duration
 }
 

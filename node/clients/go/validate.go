@@ -2,6 +2,7 @@ package taskstore
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,7 +23,9 @@ const (
 
 var namePattern = regexp.MustCompile(`^\w[\w.-]{0,62}$`)
 
-func invalid(format string, args ...any) error { return errorf("INVALID_FIELD", format, args...) }
+func invalid(format string, args ...any) error {
+	return storeError("INVALID_FIELD", fmt.Sprintf(format, args...))
+}
 
 // validate checks a task where the store cannot: in the outbox, and in a [Recorder].
 func validate(queue string, t *v1.NewTask) error {
@@ -51,7 +54,7 @@ func validate(queue string, t *v1.NewTask) error {
 	case t.Cleanup && t.NeedsSuccess:
 		return invalid("cleanup must not be combined with needs_success")
 	case t.UniqueKey == "" && (t.UniqueRunning || t.Replace):
-		return invalid("unique_running and replace require a unique_key")
+		return invalid("unique_key is required with unique_running or Replace")
 	}
 	return cmp.Or(
 		checkUTF8(t),

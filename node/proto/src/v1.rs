@@ -4993,7 +4993,7 @@ pub struct GroupLimits {
     /// At most 1,000,000.
     #[prost(uint32, tag = "2")]
     pub starts_max: u32,
-    /// Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1 second.
+    /// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "3")]

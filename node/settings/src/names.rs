@@ -1,32 +1,11 @@
 //! The documented names of API fields, as used in flags, `apply` files, resources and output.
 
-/// Fields whose documented name differs from their name in the API, which cannot change.
-const RENAMED: [(&str, &str); 19] = [
-    ("abandoned_total", "lease_expirations_total"),
-    ("abandonments", "lease_expirations"),
-    ("attempts_max", "max_attempts"),
-    ("bytes_max", "max_bytes"),
-    ("crashes_max", "max_lease_expirations"),
-    ("group_running_max", "max_group_concurrency"),
-    ("group_starts_max", "group_rate_limit"),
-    ("group_starts_per_ms", "group_rate_period"),
-    ("has_rules", "has_settings"),
-    ("keep_ms", "retention"),
-    ("keep_tasks", "retention_count"),
-    ("retry_ms_first", "backoff_initial"),
-    ("retry_ms_max", "backoff_max"),
-    ("run_ms_max", "timeout"),
-    ("running_max", "max_concurrency"),
-    ("start_by_ms", "expires"),
-    ("starts_max", "rate_limit"),
-    ("starts_per_ms", "rate_period"),
-    ("tasks_max", "max_tasks"),
-];
+use crate::protocol::STANDARD_NAMES;
 
-/// Returns the documented name of a field.
+/// Returns the documented name of a field: its `(standard_name)` in the `.proto` files, without a unit.
 pub fn name(field: &str) -> String {
-    let renamed = RENAMED.iter().find(|(api, _)| *api == field);
-    renamed.map_or_else(|| alias(field), |(_, name)| (*name).to_owned())
+    let renamed = STANDARD_NAMES.iter().find(|(api, _)| *api == field);
+    alias(renamed.map_or(field, |(_, standard)| standard))
 }
 
 /// Returns the API name without its unit, which is accepted as a hidden alias.

@@ -49,12 +49,18 @@ const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
 const GO_FIXTURE: &str = "devstore";
 
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
-const OUTDATED: [[&str; 3]; 1] = [
+const OUTDATED: [[&str; 3]; 2] = [
     // An earlier client does not call the operations that were added since.
     [
         "conformance/cases/test_calls.py",
         "called == offered",
         "called <= offered",
+    ],
+    // This was its example of an unknown option.
+    [
+        "python/tests/test_typed_queues.py",
+        r#"{"delay": 1}"#,
+        r#"{"unknown": 1}"#,
     ],
 ];
 

@@ -103,7 +103,7 @@ def test_outbox_insert_is_never_left_unawaited() -> None:
         {"start": 1e9},
         {"start_by": 1e9},
         {"start": 100, "start_by": 10},
-        {"delay": 1},
+        {"unknown": 1},
     ],
 )
 def test_outbox_rejects_what_the_store_rejects(store: Store, options: dict[str, Any]) -> None:

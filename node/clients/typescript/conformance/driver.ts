@@ -95,7 +95,7 @@ function toTask(task: Task, as: Command["as"]): object {
 }
 
 function toGroup(group: Group): object {
-  return { ...group, running_max: group.limits.runningMax };
+  return { ...group, running_max: group.settings?.maxConcurrency };
 }
 
 function toSteps(queue: string, { parallel, chain: parts, unique_key, ...options }: WorkflowNode): Steps {
@@ -157,7 +157,7 @@ const calls: Record<string, (command: Command) => unknown> = {
       kind,
       priority,
       delayMs: delay_ms,
-      runMsMax: timeout_ms,
+      timeoutMs: timeout_ms,
       signal,
     });
   },
@@ -176,7 +176,7 @@ const calls: Record<string, (command: Command) => unknown> = {
     }
   },
   claim: async ({ queue, tasks_max, wait_ms, lease_ms, as }) => {
-    const tasks = await store.claim(queue, { tasksMax: tasks_max, waitMs: wait_ms, leaseMs: lease_ms });
+    const tasks = await store.claim(queue, { maxTasks: tasks_max, waitMs: wait_ms, leaseMs: lease_ms });
     for (const task of tasks) claimed.set(task.id, task);
     return tasks.map((task) => toTask(task, as));
   },
@@ -196,8 +196,8 @@ const calls: Record<string, (command: Command) => unknown> = {
   act: ({ action, queue, state }) => store.act(action, queue, { states: state && [state] }),
 
   queue: async ({ queue }) => {
-    const { paused, rules } = await store.queue(queue);
-    return { paused, running_max: rules.runningMax };
+    const { paused, settings } = await store.queue(queue);
+    return { paused, running_max: settings?.maxConcurrency };
   },
   create_workflow: ({ queue, steps, exist_ok }) =>
     store.createWorkflow(toSteps(queue, { chain: steps }), { existOk: exist_ok }),
@@ -216,15 +216,15 @@ const calls: Record<string, (command: Command) => unknown> = {
     return [workflow.id, workflow.state, workflow.steps.length];
   },
   act_on_workflow: ({ action, id }) => store.actOnWorkflow(action, id),
-  set_group_rate: ({ queue, every_ms }) => store.setQueue(queue, { groupStartsMax: 1, groupStartsPerMs: every_ms }),
+  set_group_rate: ({ queue, every_ms }) => store.setQueue(queue, { groupRateLimit: 1, groupRatePeriodMs: every_ms }),
   set_group: ({ queue, group, running_max, starts_max, every_ms }) =>
     store
-      .setGroup(queue, group, { runningMax: running_max, startsMax: starts_max, startsPerMs: every_ms })
+      .setGroup(queue, group, { maxConcurrency: running_max, rateLimit: starts_max, ratePeriodMs: every_ms })
       .then(toGroup),
   pause_group: ({ queue, group, delay_ms }) => store.pauseGroup(queue, group, { durationMs: delay_ms }).then(toGroup),
   resume_group: ({ queue, group }) => store.resumeGroup(queue, group).then(toGroup),
   groups: ({ queue, overridden }) => collect(store.groups(queue, { overridden }), toGroup),
-  set_queue: ({ queue, running_max }) => store.setQueue(queue, { runningMax: running_max }),
+  set_queue: ({ queue, running_max }) => store.setQueue(queue, { maxConcurrency: running_max }),
   stats: ({ queue }) => store.stats(queue),
   queues: () => collect(store.queues(), "queue"),
   namespaces: async () => {

@@ -34,7 +34,7 @@ export {
   type QueueRef,
   type Schema,
 } from "./queue.js";
-export type { Created, NewTask, Task, TaskOptions } from "./task.js";
+export type { ClaimedTask, Created, NewTask, Task, TaskOptions } from "./task.js";
 export { TestStore, runAll, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
 export type {
   ContextMiddleware,

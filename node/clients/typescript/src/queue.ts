@@ -17,7 +17,10 @@ interface Issue {
 }
 
 /** Options for each task that is created through a typed queue. `kind` also selects the tasks of its handler. */
-export type QueueDefaults = Omit<TaskOptions, "id" | "parent" | "waitsWith" | "cleanup" | "notBeforeMs" | "startByMs">;
+export type QueueDefaults = Omit<
+  TaskOptions,
+  "id" | "parent" | "waitsWith" | "cleanup" | "notBeforeMs" | "expiresMs" | "startByMs"
+>;
 
 /** A queue's name with the types of its payloads and results. Producers and workers share it. */
 export interface Queue<Payload = unknown, Result = unknown> {

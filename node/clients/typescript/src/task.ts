@@ -1,6 +1,7 @@
 import { types } from "node:util";
 import { unixMs } from "./clock.js";
 import { JSON_TYPE, decode, encodePayload, integer, newId, toFields, withJson, type Body } from "./protocol/codec.js";
+import { inGivenNames } from "./protocol/names.js";
 import * as v1 from "./protocol/v1.js";
 import { hasSchema, validate, type QueueRef } from "./queue.js";
 
@@ -29,18 +30,29 @@ export interface Task<Payload = unknown, Result = unknown> extends Omit<v1.Task,
   rawResult: Uint8Array;
 }
 
+/** A task as a handler gets it. In `Task`, the renamed fields are optional, because a literal or copy may lack them. */
+export type ClaimedTask<Payload = unknown, Result = unknown> = Task<Payload, Result> &
+  Required<Pick<v1.Task, keyof typeof v1.TASK_EARLIER_NAMES>>;
+
 /** A new task in its JSON form. Its id and start time are fixed, which makes retries idempotent. */
 export interface EncodedTask {
   readonly id: string;
   readonly size: number;
   readonly body: Body;
+  /** The options as they were given, for error messages. */
+  readonly options: TaskOptions;
 }
+
+const EARLIER_NAMES = Object.entries(v1.NEW_TASK_EARLIER_NAMES) as [keyof TaskOptions, keyof TaskOptions][];
 
 /** Options override defaults, unless they are `undefined`. */
 export function withDefaults(defaults: TaskOptions | undefined, options: TaskOptions): TaskOptions {
   const merged: Body = { ...defaults };
   // Either of these replaces the other.
   if ((options.delayMs ?? options.notBeforeMs) !== undefined) merged.delayMs = merged.notBeforeMs = undefined;
+  for (const [standard, earlier] of EARLIER_NAMES) {
+    if ((options[standard] ?? options[earlier]) !== undefined) merged[standard] = merged[earlier] = undefined;
+  }
   for (const [option, value] of Object.entries(options)) merged[option] = value ?? merged[option];
   return merged;
 }
@@ -57,7 +69,19 @@ export function encodeTask(payload: unknown, { delayMs, ...options }: TaskOption
   body.id = id;
   body.payload = data;
   if (!types.isUint8Array(payload)) body.content_type ??= JSON_TYPE;
-  return { id, size: data.length, body };
+  return { id, size: data.length, body, options };
+}
+
+/** Runs `create`, and makes its error name each option as these tasks do. */
+export async function namingOptions<T>(tasks: readonly EncodedTask[], create: () => T | Promise<T>): Promise<T> {
+  try {
+    return await create();
+  } catch (error) {
+    return inGivenNames(
+      tasks.map((task) => task.options),
+      v1.NEW_TASK_EARLIER_NAMES,
+    )(error);
+  }
 }
 
 /** Checks the payload against the queue's schema as a worker will: after a JSON round trip. */

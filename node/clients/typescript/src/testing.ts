@@ -5,12 +5,14 @@ import type { OutboxOptions, SqlTransaction } from "./client/outbox.js";
 import { Store } from "./client/store.js";
 import type { Settle } from "./outcome.js";
 import { decode, withJson } from "./protocol/codec.js";
-import { COMPLETE_RESULT_BYTES_MAX, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
+import { either } from "./protocol/names.js";
+import { COMPLETE_RESULT_BYTES_MAX, TASK_EARLIER_NAMES, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
 import { defaultsOf, isIn, nameOf, type Destination, type Input, type Queue } from "./queue.js";
 import { needsStore, Recording, type Request } from "./recording.js";
 import {
   decodeTask,
   encodeTask,
+  namingOptions,
   withDefaults,
   type Created,
   type NewTask,
@@ -49,7 +51,7 @@ export class TestStore extends Store {
       .filter((task) => !queue || isIn(queue, task))
       .map((json) => {
         const task = decodeNewTask(json);
-        return { ...task, queue: json.queue, payload: decode(task.payload, task.contentType) };
+        return Object.assign(task, { queue: json.queue, payload: decode(task.payload, task.contentType) });
       });
     return tasks as RecordedTask<I>[];
   }
@@ -60,7 +62,8 @@ export class TestStore extends Store {
     { signal, ...options }: TaskOptions & CallOptions = {},
   ): Promise<Created> {
     signal?.throwIfAborted();
-    return this.#record(nameOf(queue), (await this.newTask(queue, payload, options)).body);
+    const task = await this.newTask(queue, payload, options);
+    return namingOptions([task], () => this.#record(nameOf(queue), task.body));
   }
 
   override async createMany<P, I = P>(
@@ -134,6 +137,7 @@ export async function runHandler<P, R, I = P>(
 ): Promise<HandlerOutcome<R>> {
   const worker = handler instanceof Worker ? handler : new Worker(new TestStore()).handle<P, R>(queue, handler);
   const { body } = encodeTask(payload, withDefaults(defaultsOf(queue), { contentType: fields.contentType }));
+  for (const names of Object.entries(TASK_EARLIER_NAMES)) either(fields as Record<string, unknown>, ...names);
   const task = Object.assign(decodeTask({ ...body, queue: nameOf(queue), state: "RUNNING", attempts: 1 }), fields);
   const reported: { progress?: string } = {};
   const attempt = new Attempt(worker.store, (progress) => (reported.progress = progress));

@@ -140,7 +140,7 @@ test("settle reports each task's error, and result throws for a dead letter", as
     mail,
     ["a", "b"].map((id) => ({ id, payload: { to: id } })),
   );
-  const tasks = await store.claim(mail, { tasksMax: 2, leaseMs: 600_000 });
+  const tasks = await store.claim(mail, { maxTasks: 2, leaseMs: 600_000 });
   await store.cancel("a");
   await assert.rejects(
     store.settle(tasks.map((task) => [task, new Failure("\ud800 bounced", { discard: true })])),
@@ -269,11 +269,11 @@ test("the outbox rejects what the store would, before it inserts", async () => {
     { queue: "-q" },
     { id: ".." },
     { priority: 10 },
-    { attemptsMax: 1_001 },
+    { maxAttempts: 1_001 },
     { leaseMs: 99 },
     { replace: true },
     { notBeforeMs: Date.now() / 1_000 },
-    { startByMs: Date.now(), delayMs: 60_000 },
+    { expiresMs: Date.now(), delayMs: 60_000 },
     { tracestate: "x".repeat(5_000) },
     { payload: new Uint8Array(2 ** 20 + 1) },
   ];

@@ -44,18 +44,18 @@ test("a task that is claimed while the event loop is blocked goes back to its qu
   );
   await until("both tasks", async () => (await store.stats("q")).completed === 2);
   assert.deepEqual(runs.sort(), ["blocks", "waits"]);
-  const { failedTotal, abandonedTotal } = await store.stats("q");
-  assert.deepEqual([failedTotal, abandonedTotal], [0, 0]);
+  const { failedTotal, leaseExpirationsTotal } = await store.stats("q");
+  assert.deepEqual([failedTotal, leaseExpirationsTotal], [0, 0]);
 });
 
-test("a hung process gives up its tasks after blockedMaxMs", async (t) => {
+test("a hung process gives up its tasks after maxBlockedMs", async (t) => {
   const settings = connection();
   const store = newStore(settings);
   const { id } = await store.create("q", 1);
   let reason: StoreError | undefined;
   start(
     t,
-    new Worker(store, { concurrency: 1, leaseMs: 2_000, blockedMaxMs: 1_000 }).handle("q", async (_, { signal }) => {
+    new Worker(store, { concurrency: 1, leaseMs: 2_000, maxBlockedMs: 1_000 }).handle("q", async (_, { signal }) => {
       if (reason) return;
       blockWhile(settings, `await until(async () => (await store.stats("q")).available === 1);`);
       await once(signal, "abort");
@@ -64,7 +64,7 @@ test("a hung process gives up its tasks after blockedMaxMs", async (t) => {
   );
   await until("the abort", () => reason !== undefined);
   assert.equal(reason?.reason, "LEASE_LOST");
-  assert.ok((await store.get("q", id)).abandonments > 0);
+  assert.ok((await store.get("q", id)).leaseExpirations);
 });
 
 test("if the thread dies, handlers are aborted and the worker fails", async () => {
@@ -108,7 +108,7 @@ test("progress is reported while a task runs, and reaches the next attempt", asy
 test("a result that cannot be serialized dead-letters the task, and a returned error fails it", async (t) => {
   const store = newStore();
   await store.create("q", 1, { id: "function" });
-  await store.create("q", 1, { id: "error", attemptsMax: 1 });
+  await store.create("q", 1, { id: "error", maxAttempts: 1 });
   const error = Object.assign(new Error("outer", { cause: new Error("inner") }), { headers: "a secret" });
   start(
     t,
@@ -188,7 +188,7 @@ test("every failure is logged once, with its causes", async (t) => {
   });
   start(t, worker);
   for (const [kind, pattern] of expected) {
-    await store.create("q", 1, { id: kind, kind, attemptsMax: 1, runMsMax: kind === "slow" ? 1_500 : 0 });
+    await store.create("q", 1, { id: kind, kind, maxAttempts: 1, timeoutMs: kind === "slow" ? 1_500 : 0 });
     await assert.rejects(store.result("q", kind, timeout()), pattern);
   }
   await worker.stop();

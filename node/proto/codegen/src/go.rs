@@ -8,10 +8,11 @@ use protox::prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
 };
 
-use crate::limits;
-use crate::schema::{self, comment, description, is_in_oneof, is_token, wrap};
+use crate::schema::{
+    self, TIMESTAMP, comment, description, is_in_oneof, is_timestamp, is_token, wrap,
+};
+use crate::{limits, names};
 
-const TIMESTAMP: &str = "Unix time in milliseconds";
 /// Comment width, excluding indent and slashes.
 const WIDTH: usize = 100;
 
@@ -23,11 +24,11 @@ const PUBLIC: [(&str, &str, &str); 15] = [
     ("Task", "TaskInfo", "is a task as the store has it. Payload and result are not decoded."),
     ("TaskError", "FailedAttempt", "is the error of a failed attempt."),
     ("Queue", "QueueInfo", "is a queue with its settings and task counts."),
-    ("QueueRules", "QueueSettings", "are a queue's settings. 0 selects the default, which is unlimited unless stated otherwise."),
+    ("QueueRules", "QueueConfig", "has a queue's settings. 0 selects the default, which is unlimited unless stated otherwise."),
     ("QueueStatsResponse", "QueueStats", "are a queue's task counts by state, and its totals."),
     ("ListedQueue", "ListedQueue", "is a queue in a listing."),
     ("Group", "GroupInfo", "is a group with its own settings and task counts."),
-    ("GroupLimits", "GroupLimits", "are the limits of one group. 0 selects the queue's setting."),
+    ("GroupLimits", "GroupConfig", "has the limits of one group. 0 selects the queue's setting."),
     ("ListedWorkflow", "ListedWorkflow", "is a workflow in a listing."),
     ("StepCount", "StepCount", "is the number of a workflow's steps in one state."),
     ("Schedule", "Schedule", "is a schedule and the task that each tick creates."),
@@ -55,33 +56,55 @@ const ADDED: [(&str, &str, &str); 2] = [
     ("NewTask", "Delay time.Duration", "Delay from now. An alternative to NotBefore."),
     ("Schedule", "RawPayload []byte", "Payload of the task that each tick creates."),
 ];
-/// Public fields that take the standard term instead of their name in the API.
-const RENAMED: [(&str, &str); 17] = [
-    ("attempts_max", "MaxAttempts"),
+/// The names that earlier releases gave to fields, where they are not the standard ones.
+const EARLIER_NAMES: [(&str, &str); 11] = [
+    ("abandoned_total", "AbandonedTotal"),
+    ("abandonments", "Abandonments"),
     ("crashes_max", "MaxCrashes"),
+    ("drop", "Drop"),
     ("group_running_max", "GroupConcurrency"),
-    ("group_starts_max", "GroupRateLimit"),
-    ("group_starts_per_ms", "GroupRatePeriod"),
-    ("has_rules", "HasSettings"),
-    ("keep_ms", "Retention"),
-    ("keep_tasks", "RetentionCount"),
-    ("payload", "RawPayload"),
-    ("result", "RawResult"),
+    ("limits", "Limits"),
     ("retry_ms_first", "InitialBackoff"),
     ("retry_ms_max", "MaxBackoff"),
     ("rules", "Settings"),
-    ("run_ms_max", "Timeout"),
     ("running_max", "Concurrency"),
-    ("starts_max", "RateLimit"),
-    ("starts_per_ms", "RatePeriod"),
+    ("start_by_ms", "StartBy"),
+];
+/// Programs compare these types with `==` and pass them back, so they cannot have two fields for one setting.
+const EARLIER_TYPES: [(&str, &str); 2] = [
+    ("GroupLimits", "GroupLimits"),
+    ("QueueRules", "QueueSettings"),
 ];
 
-/// Returns the package `v1`: the field limits and the JSON form of each message.
+#[derive(Clone, Copy)]
+enum Naming<'a> {
+    /// The standard names, each followed by its deprecated one.
+    Standard,
+    /// Only the earlier names, in a type that is deprecated as a whole.
+    Earlier { successor: &'a str },
+}
+
+/// Returns the package `v1`: the field limits, the public names for error messages, and the JSON form of each message.
 pub fn wire(pool: &DescriptorPool) -> String {
     let constant = |limit: limits::Limit| format!("const {} = {}\n", camel(&limit.name), limit.max);
     let constants: String = limits::all(pool).map(constant).collect();
     let messages: String = schema::messages(pool).map(wire_struct).collect();
-    file("package v1\n\n", &(constants + &messages))
+    let options = names::in_errors(pool).map(|it| (it.name().to_owned(), public_name(&it)));
+    let earlier = |it: FieldDescriptor| Some((public_name(&it), earlier_name(&it)?.to_owned()));
+    let earlier = names::in_errors(pool).filter_map(earlier);
+    let names = lookup("OptionName", "the public name of a field", options)
+        + &lookup("EarlierName", "the earlier name of an option", earlier);
+    file("package v1\n\n", &(constants + &names + &messages))
+}
+
+/// Returns a function that translates words.
+fn lookup(name: &str, doc: &str, words: impl Iterator<Item = (String, String)>) -> String {
+    let case = |(from, to)| format!("\tcase {from:?}:\n\t\treturn {to:?}\n");
+    let cases: String = words.map(case).collect();
+    format!(
+        "\n// {name} returns {doc}, and any other word as it is.
+func {name}(word string) string {{\n\tswitch word {{\n{cases}\t}}\n\treturn word\n}}\n"
+    )
 }
 
 /// Returns the public types.
@@ -93,10 +116,13 @@ pub fn types(pool: &DescriptorPool) -> String {
     }
     for (proto, name, doc) in PUBLIC {
         let found = pool.get_message_by_name(&format!("{}.{proto}", schema::PACKAGE));
-        code += &public_struct(&found.expect("the message exists"), name, doc);
+        let message = found.expect("the message exists");
+        code += &public_struct(&message, name, doc, Naming::Standard);
+        if let Some(earlier) = earlier_type(&message) {
+            code += &public_struct(&message, earlier, doc, Naming::Earlier { successor: name });
+        }
     }
-    let head =
-        "package taskstore\n\nimport (\n\t\"time\"\n\n\tv1 \"taskstore.dev/go/internal/v1\"\n)\n";
+    let head = "package taskstore\n\nimport (\n\t\"cmp\"\n\t\"time\"\n\n\tv1 \"taskstore.dev/go/internal/v1\"\n)\n";
     file(head, &code)
 }
 
@@ -164,24 +190,35 @@ fn enumeration(proto: &EnumDescriptor, name: &str, doc: &str) -> String {
     code
 }
 
-fn public_struct(message: &MessageDescriptor, name: &str, doc: &str) -> String {
+fn public_struct(message: &MessageDescriptor, name: &str, doc: &str, naming: Naming) -> String {
     let proto = message.name();
     let (mut declared, mut read, mut written) = (Vec::new(), String::new(), String::new());
     let is_public = |field: &FieldDescriptor| !NOT_PUBLIC.contains(&field.full_name());
     for field in message.fields().filter(is_public) {
-        let (own, wire) = (public_name(&field), camel(field.name()));
+        let wire = camel(field.name());
         let (go_type, value) = public_field(&field, &format!("w.{wire}"));
-        declared.push(format!("{}\t{own} {go_type}\n", field_doc(&field)));
-        read += &format!("\tm.{own} = {value}\n");
+        let mut given = Vec::new();
+        for (own, doc) in struct_fields(&field, naming) {
+            declared.push(format!("{doc}\t{own} {go_type}\n"));
+            read += &format!("\tm.{own} = {value}\n");
+            given.push(format!("m.{own}"));
+        }
+        let given = match given.as_slice() {
+            [only] => only.clone(),
+            _ => format!("cmp.Or({})", given.join(", ")),
+        };
         written += &match go_type.strip_prefix("time.") {
-            Some(cast) => format!("\tw.{wire} = v1.{cast}(m.{own})\n"),
-            None => format!("\tw.{wire} = m.{own}\n"),
+            Some(cast) => format!("\tw.{wire} = v1.{cast}({given})\n"),
+            None => format!("\tw.{wire} = {given}\n"),
         };
     }
     for (_, declaration, doc) in ADDED.iter().filter(|(to, ..)| *to == proto) {
         declared.push(format!("{}\t{declaration}\n", lines("\t", doc)));
     }
-    let (doc, declared) = (lines("", &format!("{name} {doc}")), declared.join("\n"));
+    let (mut doc, declared) = (lines("", &format!("{name} {doc}")), declared.join("\n"));
+    if let Naming::Earlier { successor } = naming {
+        doc += &format!("//\n// Deprecated: Use [{successor}].\n");
+    }
     let mut code = format!(
         "\n{doc}type {name} struct {{\n{declared}}}\n
 func read{name}(w *v1.{proto}) (m {name}) {{\n\tif w == nil {{\n\t\treturn m\n\t}}\n{read}\treturn m\n}}\n"
@@ -190,6 +227,20 @@ func read{name}(w *v1.{proto}) (m {name}) {{\n\tif w == nil {{\n\t\treturn m\n\t
         code += &format!("\nfunc (m *{name}) wire() (w v1.{proto}) {{\n{written}\treturn w\n}}\n");
     }
     code
+}
+
+/// Returns the name and comment of each struct field for a field of a message.
+fn struct_fields(field: &FieldDescriptor, naming: Naming) -> Vec<(String, String)> {
+    let (standard, doc) = (public_name(field), field_doc(field));
+    let deprecated = |successor: &str| format!("\t// Deprecated: Use {successor}.\n");
+    let holds_settings = field.kind().as_message().and_then(earlier_type).is_some();
+    match (earlier_name(field).map(str::to_owned), naming) {
+        (None, _) => vec![(standard, doc)],
+        (Some(earlier), Naming::Earlier { .. }) => vec![(earlier, doc)],
+        (Some(earlier), _) if holds_settings => vec![(earlier, deprecated("the method Config"))],
+        _ if earlier_type(&field.parent_message()).is_some() => vec![(standard, doc)],
+        (Some(earlier), _) => vec![(standard.clone(), doc), (earlier, deprecated(&standard))],
+    }
 }
 
 /// Returns a field's public type, and the expression that converts `wire` to it.
@@ -201,7 +252,7 @@ fn public_field(field: &FieldDescriptor, wire: &str) -> (String, String) {
     };
     let (item, value) = match field.kind() {
         Kind::Message(inner) => {
-            let name = named(&PUBLIC, inner.name());
+            let name = earlier_type(&inner).unwrap_or_else(|| named(&PUBLIC, inner.name()));
             match field.is_list() {
                 true => (name, format!("readAll({wire}, read{name})")),
                 false => (name, format!("read{name}({wire})")),
@@ -223,18 +274,23 @@ fn public_field(field: &FieldDescriptor, wire: &str) -> (String, String) {
     (format!("{list}{item}"), value)
 }
 
-fn renamed(field: &FieldDescriptor) -> Option<&'static str> {
-    let row = RENAMED.iter().find(|(name, _)| *name == field.name());
+pub fn earlier_name(field: &FieldDescriptor) -> Option<&'static str> {
+    let row = EARLIER_NAMES.iter().find(|(api, _)| *api == field.name());
+    row.map(|(_, name)| *name)
+}
+
+fn earlier_type(message: &MessageDescriptor) -> Option<&'static str> {
+    let row = EARLIER_TYPES.iter().find(|(api, _)| *api == message.name());
     row.map(|(_, name)| *name)
 }
 
 /// A name loses its `ms`, and a timestamp of one word gains `At`.
-pub fn public_name(field: &FieldDescriptor) -> String {
-    let plain = field.name().replace("_ms", "");
-    match renamed(field) {
-        Some(name) => name.to_owned(),
-        None if is_timestamp(field) && !plain.contains('_') => camel(&plain) + "At",
-        None => camel(&plain),
+fn public_name(field: &FieldDescriptor) -> String {
+    let plain = names::without_unit(&names::standard(field));
+    match plain.as_str() {
+        "payload" | "result" => format!("Raw{}", camel(&plain)),
+        _ if is_timestamp(field) && !plain.contains('_') => camel(&plain) + "At",
+        _ => camel(&plain),
     }
 }
 
@@ -243,15 +299,7 @@ fn field_doc(field: &FieldDescriptor) -> String {
     if is_timestamp(field) {
         doc = doc.replace(TIMESTAMP, "Time").replace("; 0 ", "; zero ");
     }
-    // The store's errors use the name in the API.
-    if renamed(field).is_some() && SENT.contains(&field.parent_message().name()) {
-        doc += &format!(" The API calls it {}.", field.name());
-    }
     lines("\t", &doc)
-}
-
-fn is_timestamp(field: &FieldDescriptor) -> bool {
-    description(field).starts_with(TIMESTAMP)
 }
 
 /// Converts a name to Go's mixed caps.

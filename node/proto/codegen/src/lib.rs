@@ -6,6 +6,7 @@
 mod go;
 mod limits;
 mod manual;
+mod names;
 mod python;
 mod rust;
 mod schema;
@@ -59,10 +60,7 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
             "../clients/typescript/src/protocol/v1.ts",
             ts(typescript::code(&pool)),
         ),
-        (
-            "../../docs/settings.md",
-            manual::page(&pool, &root.join("../../docs"))?.into(),
-        ),
+        ("../../docs/settings.md", manual::page(&pool).into()),
     ];
     Ok(files.map(|(path, bytes)| (root.join(path), bytes)).into())
 }
@@ -73,7 +71,7 @@ fn descriptor_set(pool: &DescriptorPool) -> Result<Vec<u8>, Box<dyn Error>> {
     let file_type = file_type.expect("tasks.proto imports descriptor.proto");
     let mut set = Vec::new();
     for file in pool.files() {
-        // prost's descriptor types would drop the `(limit)` options.
+        // prost's descriptor types would drop our field options.
         let mut encoded = DynamicMessage::decode(file_type.clone(), &*file.encode_to_vec())?;
         encoded.clear_field_by_name("source_code_info");
         let mut encoded = encoded.encode_to_vec();

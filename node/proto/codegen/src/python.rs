@@ -2,15 +2,18 @@
 //!
 //! A field in milliseconds drops the `ms` from its name. It becomes a `datetime` if its comment starts with
 //! `TIMESTAMP`, and a duration in seconds otherwise.
+//!
+//! Objects keep the value of a renamed field under its earlier name, on which pickles and `asdict` depend.
+
+use std::collections::BTreeMap;
 
 use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
-use crate::limits;
-use crate::schema::{description, is_token, wrap};
+use crate::schema::{TIMESTAMP, description, is_timestamp, is_token, wrap};
+use crate::{limits, names};
 
-const TIMESTAMP: &str = "Unix time in milliseconds";
 /// Docstring line width, excluding indent and quotes.
-const WIDTH: usize = 100;
+const WIDTH: usize = 96;
 /// `NewTask` fields that the client sets itself.
 const SET_BY_CLIENT: [&str; 3] = ["payload", "traceparent", "tracestate"];
 /// `NewTask` fields that a schedule cannot set.
@@ -23,6 +26,14 @@ const NOT_IN_SCHEDULES: [&str; 7] = [
     "start_by_ms",
     "waits_with",
 ];
+/// `not_before_ms` is two options, which had one earlier name.
+const START: &str = r#"    delay: Seconds
+    """How long the task waits before it can run."""
+    not_before: datetime
+    """Time until which the task is delayed. An alternative to `delay`."""
+    start: datetime | Seconds
+    """Deprecated: use `delay` or `not_before`."""
+"#;
 
 const IMPORTS: &str = "
 from __future__ import annotations
@@ -38,19 +49,31 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from typing_extensions import Self
+
+    from .names import DEPRECATED, Deprecated
 ";
 
 /// Returns the field limits, and the protocol field behind each duration and timestamp option.
 pub fn constants(pool: &DescriptorPool) -> String {
     let (mut durations, mut timestamps) = (String::new(), String::new());
     for field in [fields(pool, "NewTask"), fields(pool, "QueueRules")].concat() {
-        let entry = format!("    {:?}: {:?},\n", option(&field).0, field.name());
+        let entry = format!("    {:?}: {:?},\n", stored_option(&field), field.name());
         if is_timestamp(&field) {
             timestamps += &entry;
         } else if plain_name(&field) != field.name() {
             durations += &entry;
         }
     }
+    let mut earlier =
+        BTreeMap::from(["delay", "not_before"].map(|name| (name.into(), "start".into())));
+    let messages = ["NewTask", "QueueRules", "Task", "QueueStatsResponse"];
+    for field in messages.map(|message| fields(pool, message)).concat() {
+        earlier.extend(earlier_name(&field).map(|name| (standard_name(&field), name)));
+    }
+    let in_errors =
+        names::in_errors(pool).map(|field| (field.name().into(), standard_name(&field)));
+    let in_errors = entries(in_errors.filter(|(field, name)| field != name));
+    let earlier = entries(earlier.into_iter());
     let limits = limits::all(pool).map(|limit| format!("{} = {}\n", limit.name, limit.max));
     format!(
         r#"
@@ -61,9 +84,20 @@ LENGTHS = {{
 STARTS = {{
 {timestamps}}}
 """Maps each option that takes a time or a delay to its protocol field, which is Unix time in milliseconds."""
+EARLIER_NAMES = {{
+{earlier}}}
+"""Maps options and attributes to their earlier names, which `LENGTHS` and `STARTS` use."""
+OPTION_NAMES = {{
+{in_errors}}}
+"""Maps protocol fields to the options that set them, where the names differ."""
 "#,
         limits.collect::<String>()
     )
+}
+
+fn entries(pairs: impl Iterator<Item = (String, String)>) -> String {
+    let entry = |(key, value)| format!("    {key:?}: {value:?},\n");
+    pairs.map(entry).collect()
 }
 
 pub fn types(pool: &DescriptorPool) -> String {
@@ -71,33 +105,44 @@ pub fn types(pool: &DescriptorPool) -> String {
     options.retain(|field| !SET_BY_CLIENT.contains(&field.name()));
     let is_task_only = |field: &FieldDescriptor| NOT_IN_SCHEDULES.contains(&field.name());
     let (task_only, shared): (Vec<_>, Vec<_>) = options.into_iter().partition(is_task_only);
-    let unchanged = |field: &FieldDescriptor| (field.name().to_owned(), json_type(field).0);
+    let stats = fields(pool, "QueueStatsResponse");
+    let renamed_stats = stats.iter().filter(|field| names::is_renamed(field));
+    let added_stat = |field| attribute(&standard_name(field), &json_type(field).0, field);
+    let stat = |field: &FieldDescriptor| match names::is_renamed(field) {
+        true => deprecated(field.name(), &json_type(field).0, field),
+        false => attribute(field.name(), &json_type(field).0, field),
+    };
     [
         IMPORTS.to_owned(),
         class(
             "class ScheduleOptions(TypedDict, total=False)",
             "Options for the tasks that a schedule creates. All are optional.",
-            attributes(&shared, option),
+            shared.iter().map(option).collect(),
         ),
         class(
             "class TaskOptions(ScheduleOptions, total=False)",
             "Options for a new task. All are optional. A time can also be given as seconds from now.",
-            attributes(&task_only, option),
+            task_only.iter().map(option).collect(),
         ),
         class(
             "class QueueRules(TypedDict, total=False)",
             "Queue settings. 0 selects the default.",
-            attributes(&fields(pool, "QueueRules"), option),
+            fields(pool, "QueueRules").iter().map(option).collect(),
         ),
         class(
             "class GroupLimits(TypedDict, total=False)",
             "The limits of one group. 0 selects the queue's setting.",
-            attributes(&fields(pool, "GroupLimits"), option),
+            fields(pool, "GroupLimits").iter().map(option).collect(),
         ),
         class(
-            "class QueueStats(TypedDict)",
+            "class _AddedStats(TypedDict, total=False)",
+            "Keys that are always returned, but that a literal may omit.",
+            renamed_stats.map(added_stat).collect(),
+        ),
+        class(
+            "class QueueStats(_AddedStats)",
             "A queue's task counts by state, and its totals since it was created.",
-            attributes(&fields(pool, "QueueStatsResponse"), unchanged),
+            stats.iter().map(stat).collect(),
         ),
         dataclass(pool, "Task", ""),
         dataclass(pool, "Record", "frozen=True, "),
@@ -108,9 +153,7 @@ pub fn types(pool: &DescriptorPool) -> String {
 /// Returns the dataclass for a response message. A handwritten class extends it.
 fn dataclass(pool: &DescriptorPool, message: &str, frozen: &str) -> String {
     let fields = fields(pool, message);
-    let mut body = attributes(&fields, |field| {
-        (plain_name(field), dataclass_field(field).0)
-    });
+    let mut body: String = fields.iter().map(dataclass_attribute).collect();
     body += r#"
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Self:
@@ -127,6 +170,19 @@ fn dataclass(pool: &DescriptorPool, message: &str, frozen: &str) -> String {
         &format!("The fields of the `{message}` message. Durations are in seconds."),
         body + "        )\n",
     )
+}
+
+/// Type checkers see both names of a renamed field. At run time, `with_standard_names` adds the standard one.
+fn dataclass_attribute(field: &FieldDescriptor) -> String {
+    let declared = dataclass_field(field).0;
+    let standard = attribute(&standard_name(field), &declared, field);
+    let Some(earlier) = earlier_name(field) else {
+        return standard;
+    };
+    let (hint, _) = declared.split_once(" = ").expect("a field has a default");
+    let both = standard + &deprecated(&earlier, &format!("Deprecated[{hint}] = DEPRECATED"), field);
+    let both: String = both.lines().map(|line| format!("    {line}\n")).collect();
+    format!("    if TYPE_CHECKING:\n{both}    else:\n        {earlier}: {declared}\n")
 }
 
 /// Returns the type hint and default of a field's JSON value.
@@ -172,19 +228,29 @@ fn dataclass_field(field: &FieldDescriptor) -> (String, String) {
     (declared.to_owned(), read)
 }
 
-/// Returns the keyword argument for a field, unless the client sets that field itself.
-pub fn option_name(field: &FieldDescriptor) -> Option<String> {
-    (!SET_BY_CLIENT.contains(&field.name())).then(|| option(field).0)
+/// Returns the keyword argument for a field, followed by its earlier one.
+fn option(field: &FieldDescriptor) -> String {
+    let hint = match plain_name(field) == field.name() {
+        _ if field.name() == "not_before_ms" => return START.to_owned(),
+        true => json_type(field).0,
+        false if is_timestamp(field) => "datetime | Seconds".to_owned(),
+        false => "Seconds".to_owned(),
+    };
+    let earlier = earlier_name(field).map(|name| deprecated(&name, &hint, field));
+    attribute(&standard_name(field), &hint, field) + &earlier.unwrap_or_default()
 }
 
-/// Returns the name and type hint of the keyword argument for a field.
-fn option(field: &FieldDescriptor) -> (String, String) {
-    let name = plain_name(field).replace("not_before", "start");
-    match name == field.name() {
-        true => (name, json_type(field).0),
-        false if is_timestamp(field) => (name, "datetime | Seconds".to_owned()),
-        false => (name, "Seconds".to_owned()),
-    }
+/// Returns the name to which the client converts an option before it encodes it.
+fn stored_option(field: &FieldDescriptor) -> String {
+    plain_name(field).replace("not_before", "start")
+}
+
+fn standard_name(field: &FieldDescriptor) -> String {
+    names::without_unit(&names::standard(field))
+}
+
+pub fn earlier_name(field: &FieldDescriptor) -> Option<String> {
+    names::is_renamed(field).then(|| plain_name(field))
 }
 
 fn fields(pool: &DescriptorPool, message: &str) -> Vec<FieldDescriptor> {
@@ -193,28 +259,20 @@ fn fields(pool: &DescriptorPool, message: &str) -> Vec<FieldDescriptor> {
 }
 
 fn plain_name(field: &FieldDescriptor) -> String {
-    let words = field.name().split('_').filter(|word| *word != "ms");
-    words.collect::<Vec<_>>().join("_")
-}
-
-fn is_timestamp(field: &FieldDescriptor) -> bool {
-    description(field).starts_with(TIMESTAMP)
+    names::without_unit(field.name())
 }
 
 fn class(head: &str, doc: &str, body: String) -> String {
     format!("{head}:\n    \"\"\"{doc}\"\"\"\n\n{body}")
 }
 
-/// Returns class attributes with their docstrings. `declare` gives the name and type hint of each.
-fn attributes(
-    fields: &[FieldDescriptor],
-    declare: fn(&FieldDescriptor) -> (String, String),
-) -> String {
-    let attribute = |field| {
-        let (name, hint) = declare(field);
-        format!("    {name}: {hint}\n{}", docstring(field))
-    };
-    fields.iter().map(attribute).collect()
+fn attribute(name: &str, hint: &str, field: &FieldDescriptor) -> String {
+    format!("    {name}: {hint}\n{}", docstring(field))
+}
+
+fn deprecated(name: &str, hint: &str, field: &FieldDescriptor) -> String {
+    let standard = standard_name(field);
+    format!("    {name}: {hint}\n    \"\"\"Deprecated: use `{standard}`.\"\"\"\n")
 }
 
 fn docstring(field: &FieldDescriptor) -> String {

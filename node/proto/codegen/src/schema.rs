@@ -8,6 +8,8 @@ use protox::prost_reflect::{
 use crate::limits;
 
 pub const PACKAGE: &str = "taskstore.v1";
+/// How the comment of a timestamp starts.
+pub const TIMESTAMP: &str = "Unix time in milliseconds";
 /// Files whose services have no HTTP/JSON form.
 const GRPC_ONLY: [&str; 2] = ["taskstore/v1/admin.proto", "taskstore/v1/calls.proto"];
 
@@ -23,6 +25,18 @@ pub fn messages(pool: &DescriptorPool) -> impl Iterator<Item = MessageDescriptor
 
 pub fn fields(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
     messages(pool).flat_map(|message| message.fields().collect::<Vec<_>>())
+}
+
+/// Returns whether a message is a request, or part of one.
+pub fn is_sent(message: &MessageDescriptor) -> bool {
+    let is_of_this_type = |field: &FieldDescriptor| field.kind().as_message() == Some(message);
+    let mut holders = fields(message.parent_pool()).filter(is_of_this_type);
+    message.name().ends_with("Request") || holders.any(|field| is_sent(&field.parent_message()))
+}
+
+/// Returns whether the field is a point in time, as opposed to a duration.
+pub fn is_timestamp(field: &FieldDescriptor) -> bool {
+    description(field).starts_with(TIMESTAMP)
 }
 
 /// Returns the methods that exist in both gRPC and JSON.

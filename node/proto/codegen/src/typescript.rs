@@ -2,6 +2,9 @@
 //!
 //! Each message gets an interface with camelCase fields, one for its JSON form, and a decoder between them. A message
 //! that the client also sends gets a table of its fields' JSON names.
+//!
+//! A renamed field keeps its earlier name, and gets its standard name as an optional, non-enumerable alias. So existing
+//! literals still compile, and copies and comparisons see the same properties as before.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +13,8 @@ use protox::prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
 };
 
-use crate::limits;
 use crate::schema::{PACKAGE, comment, description, is_token, wrap};
+use crate::{limits, names};
 
 /// The messages that the client returns. Those that they contain are generated too.
 const RETURNED: [&str; 8] = [
@@ -26,6 +29,8 @@ const RETURNED: [&str; 8] = [
 ];
 /// The messages whose fields are options of the client's methods.
 const SENT: [&str; 4] = ["Filter", "GroupLimits", "NewTask", "QueueRules"];
+/// These also get an interface with only the standard names.
+const SETTINGS: [&str; 2] = ["GroupLimits", "QueueRules"];
 /// Comment width, excluding indent and markers.
 const WIDTH: usize = 110;
 
@@ -46,8 +51,18 @@ pub fn code(pool: &DescriptorPool) -> String {
     }
     let limit = |limit: limits::Limit| format!("export const {} = {};\n", limit.name, limit.max);
     let limits: String = limits::all(pool).map(limit).collect();
+    let entry =
+        |field: FieldDescriptor| format!("  {}: {:?},\n", field.name(), standard_name(&field));
+    let options: String = names::in_errors(pool).map(entry).collect();
     format!(
-        "\n{limits}{BASE64}{}",
+        "
+import {{ aliases, standardCopy }} from \"./aliases.js\";
+
+{limits}
+/** The option that sets each field of a request. */
+export const OPTION_NAMES: Partial<globalThis.Record<string, string>> = {{
+{options}}};
+{BASE64}{}",
         String::from_iter(types.into_values())
     )
 }
@@ -83,40 +98,72 @@ fn union(names: &EnumDescriptor) -> String {
     )
 }
 
-pub fn field_name(field: &FieldDescriptor) -> String {
-    field.name().to_lower_camel_case()
+fn standard_name(field: &FieldDescriptor) -> String {
+    names::standard(field).to_lower_camel_case()
+}
+
+pub fn earlier_name(field: &FieldDescriptor) -> Option<String> {
+    names::is_renamed(field).then(|| field.name().to_lower_camel_case())
 }
 
 fn declarations(message: &MessageDescriptor) -> String {
-    let name = message.name();
+    let (name, constant) = (message.name(), message.name().to_shouty_snake_case());
     let [mut fields, mut json, mut decoded, mut names] = [const { String::new() }; 4];
+    let [mut standard_fields, mut aliases, mut copies] = [const { String::new() }; 3];
     for field in message.fields() {
-        let (wire, own) = (field.name(), field_name(&field));
-        let form = Form::of(&field);
-        fields += &doc(&description(&field), "  ");
-        fields += &format!("  {own}: {};\n", form.own);
+        let (wire, standard, form) = (field.name(), standard_name(&field), Form::of(&field));
+        let (about, own) = (doc(&description(&field), "  "), wire.to_lower_camel_case());
+        let declared = format!("{about}  {standard}: {};\n", form.own);
+        standard_fields += &declared;
         json += &format!("  {wire}?: {};\n", form.json);
         decoded += &format!("    {own}: {},\n", form.decoded);
+        names += &format!("  {standard}: {wire:?},\n");
+        if standard == own {
+            fields += &declared;
+            continue;
+        }
         names += &format!("  {own}: {wire:?},\n");
+        if SETTINGS.contains(&form.own.as_str()) {
+            fields += &format!("{about}  readonly {standard}?: Standard{};\n", form.own);
+            let inner = form.own.to_shouty_snake_case();
+            copies +=
+                &format!("  {standard}: standardCopy({own:?}, () => {inner}_EARLIER_NAMES),\n");
+        } else {
+            fields += &format!("{about}  {standard}?: {};\n", form.own);
+            aliases += &format!("  {standard}: {own:?},\n");
+        }
+        fields += &format!(
+            "  /** @deprecated Use `{standard}`. */\n  {own}: {};\n",
+            form.own
+        );
     }
     let about = doc(&comment(message.parent_file(), message.path()), "");
     let mut code = format!(
+        "\n{about}export interface {name} {{\n{fields}}}\n\nexport interface {name}Json {{\n{json}}}\n"
+    );
+    if SETTINGS.contains(&name) {
+        code += &format!("\n{about}export interface Standard{name} {{\n{standard_fields}}}\n");
+    }
+    if !aliases.is_empty() {
+        code += &format!("\nexport const {constant}_EARLIER_NAMES = {{\n{aliases}}} as const;\n");
+        copies += &format!("  ...aliases({constant}_EARLIER_NAMES),\n");
+    }
+    let mut result = "decoded".to_owned();
+    if !copies.is_empty() {
+        code += &format!("\nexport const {constant}_ALIASES = {{\n{copies}}};\n");
+        result = format!("Object.defineProperties(decoded, {constant}_ALIASES)");
+    }
+    code += &format!(
         "
-{about}export interface {name} {{
-{fields}}}
-
-export interface {name}Json {{
-{json}}}
-
 export function decode{name}(json: {name}Json): {name} {{
-  return {{
+  const decoded: {name} = {{
 {decoded}  }};
+  return {result};
 }}
 "
     );
     if SENT.contains(&name) {
-        let table = name.to_shouty_snake_case();
-        code += &format!("\nexport const {table}_FIELDS = {{\n{names}}};\n");
+        code += &format!("\nexport const {constant}_FIELDS = {{\n{names}}};\n");
     }
     code
 }

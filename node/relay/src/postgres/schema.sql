@@ -67,9 +67,11 @@ BEGIN
         problem := concat('must be a string of at most ', bytes_max, ' bytes');
       END IF;
     WHEN field IN ('priority', 'attempts_max', 'attemptsMax', 'lease_ms', 'leaseMs', 'run_ms_max', 'runMsMax',
-                   'not_before_ms', 'notBeforeMs', 'start_by_ms', 'startByMs') THEN
+                   'not_before_ms', 'notBeforeMs', 'start_by_ms', 'startByMs',
+                   'max_attempts', 'maxAttempts', 'timeout_ms', 'timeoutMs', 'expires_ms', 'expiresMs') THEN
       amount := CASE WHEN content !~ '^[-+]?[0-9]+([.][0-9]*)?([eE][-+]?[0-9]+)?$' THEN '-1' ELSE content END;
-      IF field ~ '^(not|start)' AND amount <> 0 AND (amount <> trunc(amount) OR amount NOT BETWEEN 1e11 AND 1e13) THEN
+      IF field ~ '^(not|start|expires)' AND amount <> 0
+          AND (amount <> trunc(amount) OR amount NOT BETWEEN 1e11 AND 1e13) THEN
         problem := 'must be a Unix time in whole milliseconds';
       ELSIF amount < 0 OR amount <> trunc(amount) THEN
         problem := 'must be a non-negative integer';

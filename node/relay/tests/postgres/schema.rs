@@ -81,8 +81,9 @@ fn tasks() -> Vec<(String, String)> {
     add("json", text((1 << 20) - 2), text((1 << 20) - 1));
     // The SQL repeats the protocol's fields and size limits.
     for field in protocol::message("NewTask").fields {
-        add(field.name, json!(null), json!({}));
-        add(field.camel_name, json!(null), json!({}));
+        for name in [field.name, field.camel_name].iter().chain(field.aliases) {
+            add(name, json!(null), json!({}));
+        }
         for (bound, limit) in field.bounds.iter().filter(|(bound, _)| *bound != "maximum") {
             let value = |size: usize| match (*bound, &field.kind) {
                 ("maxItems", _) => json!(vec!["a"; size]),

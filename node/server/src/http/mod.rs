@@ -5,6 +5,7 @@ mod openapi;
 mod problem;
 pub mod routes;
 pub(crate) mod session;
+mod spelling;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, ETAG};
@@ -73,7 +74,9 @@ pub async fn serve(
     let for_batch = (operation.name == "create_batch")
         .then(|| Box::new(dispatcher.with_handling(headers::handling(&head.headers))));
     let dispatcher = for_batch.as_deref().unwrap_or(dispatcher);
-    let response = (operation.serve)(dispatcher, message.into(), deadline).await?;
+    let response = (operation.serve)(dispatcher, message.into(), deadline).await;
+    let response =
+        response.map_err(|problem| spelling::as_sent(problem, operation.request, &body))?;
     if offers_protobuf(operation) && headers::prefers_protobuf(&head.headers) {
         return Ok(respond(
             StatusCode::OK,

@@ -224,6 +224,13 @@ impl Schemas {
             if is_required {
                 required.push(field.name);
             }
+            if let Some(standard) = field.aliases.first() {
+                let mut alias = self.value(field, direction);
+                alias["writeOnly"] = true.into();
+                let about = format!("The standard name of `{}`. Set only one.", field.name);
+                describe(&mut alias, &about);
+                properties.insert(standard.to_string(), alias);
+            }
             if let Kind::Bytes { plain } = &field.kind {
                 let about = format!(
                     "Alternative to `{}`: plain JSON instead of Base64.",

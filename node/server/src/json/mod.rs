@@ -123,6 +123,7 @@ mod tests {
     const BY: Field = Field {
         name: "by",
         camel_name: "by",
+        aliases: &[],
         about: "",
         number: 1,
         within: None,

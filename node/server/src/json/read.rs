@@ -1,6 +1,6 @@
 //! Encodes a JSON body, path parameters and query parameters as one protobuf message.
 //!
-//! As in the canonical protobuf mapping, `null` means absent, a number may be a string or `3.0`, and both spellings of
+//! As in the canonical protobuf mapping, `null` means absent, a number may be a string or `3.0`, and all spellings of
 //! a field name are accepted. Unknown fields are rejected, so that a typo is not silently ignored.
 
 use std::fmt;
@@ -177,9 +177,12 @@ impl<'de> Visitor<'de> for Object<'_> {
                 continue;
             }
             if given.iter().any(|before| std::ptr::eq(*before, field)) {
-                let hint = match has_alternative && matches!(field.kind, Kind::Bytes { .. }) {
-                    true => ": set either it or its JSON form",
-                    false => "",
+                let hint = match (&field.kind, field.aliases.first()) {
+                    (Kind::Bytes { .. }, _) if has_alternative => {
+                        ": set either it or its JSON form".to_owned()
+                    }
+                    (_, Some(standard)) => format!(": set either it or {standard}"),
+                    _ => String::new(),
                 };
                 return Err(A::Error::custom(format!(
                     "{} is given twice{hint}",
@@ -207,7 +210,7 @@ impl<'de> Visitor<'de> for Object<'_> {
 fn names_of(schema: &Message) -> String {
     let mut names = Vec::new();
     for field in schema.fields {
-        names.push(field.name);
+        names.push(*field.aliases.first().unwrap_or(&field.name));
         if let Kind::Bytes { plain } = field.kind {
             names.push(plain);
         }

@@ -65,7 +65,14 @@ async fn the_server_enforces_exactly_the_documented_limits() {
         assert_eq!(problem["field"], *name, "{problem}");
         tried.push(name.as_str());
     }
-    for name in ["kind", "payload", "priority", "lease_ms", "labels"] {
+    for name in [
+        "kind",
+        "payload",
+        "priority",
+        "lease_ms",
+        "labels",
+        "max_attempts",
+    ] {
         assert!(tried.contains(&name), "{name}");
     }
     let labels = &schemas["NewTask"]["properties"]["labels"];

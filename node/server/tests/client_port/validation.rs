@@ -340,6 +340,34 @@ async fn an_unsupported_idempotency_key_is_rejected() {
 }
 
 #[tokio::test]
+async fn a_request_may_use_the_standard_names() {
+    let port = Port::succeeding();
+    let send = async |body: serde_json::Value| {
+        let path = "/v1/namespaces/n/queues/q";
+        port.http(Method::PUT, path, body.to_string()).await
+    };
+    let api = json!({"starts_max": 5, "starts_per_ms": 60_000, "keep_tasks": 7});
+    assert_eq!(send(api).await.0, 200);
+    let expected = port.seen().unwrap();
+    let standard = json!({"rate_limit": 5, "rate_period_ms": 60_000, "retentionCount": 7});
+    assert_eq!(send(standard).await.0, 200);
+    assert_eq!(port.seen(), Some(expected));
+    for (body, field, bound) in [
+        (json!({"max_attempts": 1001}), "max_attempts", "0 to 1000"),
+        (json!({"maxAttempts": 1001}), "maxAttempts", "0 to 1000"),
+        (json!({"rate_period_ms": 5}), "rate_limit", "rate_period_ms"),
+        (json!({"starts_per_ms": 5}), "starts_max", "starts_per_ms"),
+        (json!({"rate_limit": 1, "starts_max": 1}), "body", "twice"),
+    ] {
+        let (status, problem) = send(body).await;
+        assert_eq!((status, &problem["field"]), (400, &json!(field)));
+        let detail = problem["detail"].as_str().unwrap();
+        assert!(detail.starts_with(field), "{detail}");
+        assert!(detail.contains(bound), "{detail}");
+    }
+}
+
+#[tokio::test]
 async fn errors_do_not_echo_long_input() {
     let port = Port::succeeding();
     let (long, medium) = ("x".repeat(1 << 20), "x".repeat(30_000));

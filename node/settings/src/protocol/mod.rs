@@ -2,7 +2,7 @@
 //! the OpenAPI document.
 //!
 //! The JSON mapping differs from the canonical protobuf one:
-//! - Field names are written in snake_case. lowerCamelCase is accepted too.
+//! - Field names are written in snake_case. lowerCamelCase is accepted too, and so is a field's standard name.
 //! - 64-bit integers are numbers, except tokens and revisions, which JavaScript would round.
 //! - Enum values omit the enum's prefix: `RUNNING`, not `TASK_STATE_RUNNING`.
 //! - The fields of a `lease` are flattened into the enclosing message.
@@ -11,6 +11,7 @@
 #[rustfmt::skip]
 mod v1;
 
+pub(crate) use self::v1::STANDARD_NAMES;
 use self::v1::{MESSAGES, METHODS};
 
 #[derive(Debug)]
@@ -27,6 +28,8 @@ pub struct Message {
 pub struct Field {
     pub name: &'static str,
     pub camel_name: &'static str,
+    /// The standard name in snake_case and lowerCamelCase, if it differs and the field occurs in requests.
+    pub aliases: &'static [&'static str],
     pub about: &'static str,
     pub number: u32,
     /// For a flattened lease field, the number of the `lease` field that contains it.
@@ -119,10 +122,11 @@ pub fn method(request: &str) -> Option<&'static Method> {
 }
 
 impl Message {
-    /// Accepts the snake_case or the lowerCamelCase name.
+    /// Accepts the snake_case or the lowerCamelCase name, or an alias.
     pub fn field(&self, name: &str) -> Option<&Field> {
-        let mut fields = self.fields.iter();
-        fields.find(|field| field.name == name || field.camel_name == name)
+        self.fields.iter().find(|field| {
+            field.name == name || field.camel_name == name || field.aliases.contains(&name)
+        })
     }
 
     /// Finds the bytes field whose plain JSON alternative is `name`.

@@ -59,7 +59,7 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 
 	case "queue":
 		info, err := s.Queue(ctx, c.Queue)
-		return object{"paused": info.Paused, "running_max": info.Settings.Concurrency}, err
+		return object{"paused": info.Paused, "running_max": info.Config().MaxConcurrency}, err
 	case "create_workflow":
 		if c.ExistOK {
 			return s.EnsureWorkflow(ctx, node{Chain: c.Steps}.steps(queue))
@@ -98,12 +98,12 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "act_on_workflow":
 		return s.ActOnWorkflow(ctx, taskstore.Action(c.Action), c.ID)
 	case "set_group_rate":
-		return s.SetQueue(ctx, c.Queue, func(settings *taskstore.QueueSettings) {
+		return s.ConfigureQueue(ctx, c.Queue, func(settings *taskstore.QueueConfig) {
 			settings.GroupRateLimit, settings.GroupRatePeriod = 1, c.Every.duration()
 		})
 	case "set_group":
-		limits := taskstore.GroupLimits{Concurrency: c.RunningMax, RateLimit: c.StartsMax, RatePeriod: c.Every.duration()}
-		group, err := s.SetGroup(ctx, c.Queue, c.Group, limits)
+		limits := taskstore.GroupConfig{MaxConcurrency: c.RunningMax, RateLimit: c.StartsMax, RatePeriod: c.Every.duration()}
+		group, err := s.ConfigureGroup(ctx, c.Queue, c.Group, limits)
 		return describeGroup(group), err
 	case "pause_group":
 		group, err := s.PauseGroup(ctx, c.Queue, c.Group, c.Delay.duration())
@@ -114,7 +114,7 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "groups":
 		return collect(s.Groups(ctx, c.Queue, taskstore.GroupsOptions{Overridden: c.Overridden}), describeGroup)
 	case "set_queue":
-		return s.SetQueue(ctx, c.Queue, func(settings *taskstore.QueueSettings) { settings.Concurrency = c.RunningMax })
+		return s.ConfigureQueue(ctx, c.Queue, func(settings *taskstore.QueueConfig) { settings.MaxConcurrency = c.RunningMax })
 	case "stats":
 		stats, err := s.Stats(ctx, c.Queue)
 		return object{"available": stats.Available}, err

@@ -39,5 +39,5 @@ func describeTask[T any](task *taskstore.Task[T]) object {
 }
 
 func describeGroup(g taskstore.GroupInfo) object {
-	return object{"group": g.Group, "paused": g.Paused, "running_max": g.Limits.Concurrency, "unfinished": g.Unfinished}
+	return object{"group": g.Group, "paused": g.Paused, "running_max": g.Config().MaxConcurrency, "unfinished": g.Unfinished}
 }

@@ -88,6 +88,134 @@ const ResumeGroupGroupBytesMax = 128
 const ListNamespacesPageSizeMax = 1000
 const ListSchedulesPageSizeMax = 1000
 
+// OptionName returns the public name of a field, and any other word as it is.
+func OptionName(word string) string {
+	switch word {
+	case "after_key":
+		return "AfterKey"
+	case "after_revision":
+		return "AfterRevision"
+	case "attempts_max":
+		return "MaxAttempts"
+	case "before_ms":
+		return "BeforeAt"
+	case "bytes_max":
+		return "MaxBytes"
+	case "claim_id":
+		return "ClaimID"
+	case "content_type":
+		return "ContentType"
+	case "crashes_max":
+		return "MaxLeaseExpirations"
+	case "delay_ms":
+		return "Delay"
+	case "duration_ms":
+		return "Duration"
+	case "every_ms":
+		return "Every"
+	case "finished_before_ms":
+		return "FinishedBefore"
+	case "finished_from_ms":
+		return "FinishedFrom"
+	case "group_running_max":
+		return "MaxGroupConcurrency"
+	case "group_starts_max":
+		return "GroupRateLimit"
+	case "group_starts_per_ms":
+		return "GroupRatePeriod"
+	case "if_revision":
+		return "IfRevision"
+	case "keep_ms":
+		return "Retention"
+	case "keep_payloads":
+		return "KeepPayloads"
+	case "keep_tasks":
+		return "RetentionCount"
+	case "lease_ms":
+		return "Lease"
+	case "lease_token":
+		return "LeaseToken"
+	case "max_bytes":
+		return "MaxBytes"
+	case "max_length":
+		return "MaxLength"
+	case "min_revision":
+		return "MinRevision"
+	case "needs_success":
+		return "NeedsSuccess"
+	case "newest_first":
+		return "NewestFirst"
+	case "not_before_ms":
+		return "NotBefore"
+	case "page_size":
+		return "PageSize"
+	case "page_token":
+		return "PageToken"
+	case "pause_group":
+		return "PauseGroup"
+	case "paused_by":
+		return "PausedBy"
+	case "payload_contains":
+		return "PayloadContains"
+	case "request_id":
+		return "RequestID"
+	case "retry_after_ms":
+		return "RetryAfter"
+	case "retry_ms_first":
+		return "BackoffInitial"
+	case "retry_ms_max":
+		return "BackoffMax"
+	case "run_ms_max":
+		return "Timeout"
+	case "running_max":
+		return "MaxConcurrency"
+	case "since_ms":
+		return "SinceAt"
+	case "start_by_ms":
+		return "ExpiresAt"
+	case "starts_max":
+		return "RateLimit"
+	case "starts_per_ms":
+		return "RatePeriod"
+	case "tasks_max":
+		return "MaxTasks"
+	case "time_zone":
+		return "TimeZone"
+	case "ttl_ms":
+		return "TTL"
+	case "unique_key":
+		return "UniqueKey"
+	case "unique_running":
+		return "UniqueRunning"
+	case "wait_ms":
+		return "Wait"
+	case "waits_with":
+		return "WaitsWith"
+	case "with_tasks":
+		return "WithTasks"
+	}
+	return word
+}
+
+// EarlierName returns the earlier name of an option, and any other word as it is.
+func EarlierName(word string) string {
+	switch word {
+	case "MaxLeaseExpirations":
+		return "MaxCrashes"
+	case "MaxGroupConcurrency":
+		return "GroupConcurrency"
+	case "BackoffInitial":
+		return "InitialBackoff"
+	case "BackoffMax":
+		return "MaxBackoff"
+	case "MaxConcurrency":
+		return "Concurrency"
+	case "ExpiresAt":
+		return "StartBy"
+	}
+	return word
+}
+
 type NewTask struct {
 	ID            string   `json:"id,omitzero"`
 	Kind          string   `json:"kind,omitzero"`

@@ -12,7 +12,7 @@ store = Store()
 @app.post("/reports")
 def order() -> ResponseReturnValue:
     """Enqueue the report and return immediately."""
-    report = store.create("reports", {"csv": request.get_data(as_text=True)}, attempts_max=3)
+    report = store.create("reports", {"csv": request.get_data(as_text=True)}, max_attempts=3)
     return {"id": report.id}, 202
 
 

@@ -19,7 +19,7 @@ if __name__ == "__main__":
 from .client.groups import Group, GroupLimits
 from .client.locks import AsyncLock, Lock
 from .client.namespaces import ListedNamespace, NamespaceUsage
-from .client.queues import ListedQueue, Queue, QueueRules, QueueStats
+from .client.queues import ListedQueue, Queue, QueueRules, QueueSettings, QueueStats
 from .client.records import (
     Acquire,
     Add,
@@ -86,6 +86,7 @@ __all__ = [
     "Put",
     "Queue",
     "QueueRules",
+    "QueueSettings",
     "QueueStats",
     "Record",
     "Release",

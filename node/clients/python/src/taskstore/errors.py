@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from .protocol.names import in_given_names, in_option_terms
+
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from .client.records import Record
     from .task import Task
@@ -135,4 +137,13 @@ ERROR_CLASSES: dict[str, type[StoreError]] = {
 
 def error_for(reason: str, detail: str, facts: Mapping[str, object] | None = None) -> StoreError:
     """Return the exception for a reason."""
+    if reason == "INVALID_FIELD":
+        detail = in_option_terms(detail)
     return ERROR_CLASSES.get(reason, StoreError)(reason, detail, facts)
+
+
+def name_given_options(error: StoreError, given: Iterable[str]) -> None:
+    """Make an error call each option what the caller called it."""
+    if error.reason == "INVALID_FIELD":
+        error.detail = in_given_names(error.detail, given)
+        error.args = (error.reason, error.detail, *error.args[2:])

@@ -10,6 +10,7 @@ from urllib.parse import unquote
 
 from .errors import ScheduleNotFoundError, TaskNotFoundError, error_for
 from .protocol.messages import GroupLimits, QueueRules, QueueStats
+from .protocol.names import earlier_name
 from .protocol.validation import check_task, invalid
 from .protocol.wire import to_base64, to_fields
 from .task import FINISHED, Complete, Failure, Outcome, Task
@@ -175,7 +176,7 @@ class Recording:
 
 
 def _with_defaults(settings: type, given: Body) -> Body:
-    defaults = to_fields(dict.fromkeys(settings.__annotations__, 0))
+    defaults = to_fields(dict.fromkeys(map(earlier_name, settings.__annotations__), 0))
     if unknown := given.keys() - defaults.keys():
         raise invalid(min(unknown), "is not a setting")
     return defaults | given

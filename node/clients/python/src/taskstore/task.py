@@ -10,6 +10,7 @@ from . import clock
 from .protocol.messages import ScheduleOptions as ScheduleOptions
 from .protocol.messages import TaskFields
 from .protocol.messages import TaskOptions as TaskOptions
+from .protocol.names import with_standard_names
 from .protocol.tracing import current_trace_fields
 from .protocol.wire import FailedAttempt as FailedAttempt
 from .protocol.wire import (
@@ -23,7 +24,7 @@ from .protocol.wire import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from typing_extensions import TypeVar, Unpack
 
@@ -43,12 +44,15 @@ FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
 class NewTask:
     """A task to create. Its id is generated here, which makes retries idempotent."""
 
+    option_names: tuple[str, ...] = ()
+    """The options that were given, for error messages."""
+
     def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
         data = encode(payload)
         self.id = options.get("id") or new_id()
         self.parent = options.get("parent", "")
         self.has_id = bool(options.get("id"))
-        self.has_start = "start" in options
+        self.option_names = tuple(options)
         self.size = len(data)
         # Send only the given options, because older stores reject unknown fields.
         self.body: dict[str, object] = {
@@ -58,6 +62,13 @@ class NewTask:
             "id": self.id,
             "payload": to_base64(data),
         }
+        self.has_start = "not_before_ms" in self.body
+
+
+def option_names(tasks: Iterable[NewTask]) -> Iterator[str]:
+    """Yield the names of the options that were given for these tasks."""
+    for task in tasks:
+        yield from task.option_names
 
 
 class Created(NamedTuple):
@@ -95,6 +106,7 @@ class _WithClients(TaskFields):
         return self._clients
 
 
+@with_standard_names
 @dataclass(slots=True, kw_only=True)
 class Task(_WithClients, Generic[Payload]):
     """A task. Payload and result are present after a claim, or when requested.
@@ -111,7 +123,7 @@ class Task(_WithClients, Generic[Payload]):
     cancelled: bool = field(default=False, compare=False)
     """True once the handler should stop, because the lease is lost or the worker is shutting down."""
     deadline: float = field(default=math.inf, compare=False)
-    """When the handler times out, on the monotonic clock: shortly before `run_max` ends the attempt."""
+    """When the handler times out, on the monotonic clock: shortly before `timeout` ends the attempt."""
 
     @property
     def timed_out(self) -> bool:

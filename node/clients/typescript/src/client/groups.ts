@@ -1,4 +1,5 @@
 import { integer, toFields } from "../protocol/codec.js";
+import { inGivenNames } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
 import { nameOf, type QueueRef } from "../queue.js";
 import { path } from "../transport/transport.js";
@@ -27,7 +28,8 @@ export class GroupCalls extends QueueCalls {
     { signal, ...limits }: Partial<v1.GroupLimits> & CallOptions,
   ): Promise<v1.Group> {
     const body = { group, limits: toFields(limits, v1.GROUP_LIMITS_FIELDS) };
-    return v1.decodeGroup(await this.post(`${pathOf(queue)}:set`, body, { signal }));
+    const sent = this.post<v1.GroupJson>(`${pathOf(queue)}:set`, body, { signal });
+    return v1.decodeGroup(await sent.catch(inGivenNames([limits], v1.GROUP_LIMITS_EARLIER_NAMES)));
   }
 
   /** Stops delivering a group's tasks for `durationMs`, or until it is resumed. */

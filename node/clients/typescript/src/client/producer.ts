@@ -5,7 +5,14 @@ import { batches, zip } from "../protocol/batches.js";
 import { itemError, newId, type ItemJson } from "../protocol/codec.js";
 import { CREATE_BATCH_TASKS_MAX, type CreateResponseJson, type TaskJson } from "../protocol/v1.js";
 import { nameOf, type Destination } from "../queue.js";
-import { decodeCreated, type Created, type EncodedTask, type NewTask, type TaskOptions } from "../task.js";
+import {
+  decodeCreated,
+  namingOptions,
+  type Created,
+  type EncodedTask,
+  type NewTask,
+  type TaskOptions,
+} from "../task.js";
 import { afterDoubt, outcomeUnknown } from "../transport/retry.js";
 import { path } from "../transport/transport.js";
 import { BaseClient, type CallOptions } from "./base.js";
@@ -41,9 +48,10 @@ export class ProducerCalls extends BaseClient {
     payload: NoInfer<I>,
     { signal, ...options }: TaskOptions & CallOptions = {},
   ): Promise<Created> {
-    const { body, size } = await this.newTask(queue, payload, options);
+    const task = await this.newTask(queue, payload, options);
+    const { body, size } = task;
     const call = { method: "POST", path: path`/queues/${nameOf(queue)}/tasks`, body, signal } as const;
-    return decodeCreated(await this.#coalescer.send(call, size));
+    return decodeCreated(await namingOptions([task], () => this.#coalescer.send(call, size)));
   }
 
   /**
@@ -57,10 +65,10 @@ export class ProducerCalls extends BaseClient {
     { table, ...options }: OutboxOptions = {},
   ): Promise<string> {
     // The store would reject a UUIDv7 after a day in the outbox.
-    const { id, body } = await this.newTask(queue, payload, options, randomUUID());
-    const insert = outboxInsert(nameOf(queue), body, table);
+    const task = await this.newTask(queue, payload, options, randomUUID());
+    const insert = await namingOptions([task], () => outboxInsert(nameOf(queue), task.body, table));
     await ("query" in transaction ? transaction.query(...insert) : transaction(...insert));
-    return id;
+    return task.id;
   }
 
   /**
@@ -81,7 +89,8 @@ export class ProducerCalls extends BaseClient {
     if (held.length > 0) await this.#checkManagePermission(name, call);
     for (const task of held) task.body.not_before_ms = unixMs() + HOLD_MS;
     try {
-      for (const request of requests) await this.#createBatch(name, request, results, call);
+      for (const request of requests)
+        await namingOptions(request, () => this.#createBatch(name, request, results, call));
       await this.#releaseHeld(name, held, results, call);
     } catch (error) {
       // If earlier requests took effect, the error must not mean that nothing was done.

@@ -1,5 +1,6 @@
 import { StoreError } from "../errors.js";
 import { toFields } from "../protocol/codec.js";
+import { inGivenNames } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
 import { nameOf, type QueueRef } from "../queue.js";
 import { path } from "../transport/transport.js";
@@ -31,7 +32,8 @@ export class QueueCalls extends TaskCalls {
     const changed = toFields(settings, v1.QUEUE_RULES_FIELDS);
     const request = { path: path`/queues/${nameOf(queue)}`, signal };
     const { rules } = await this.transport.send<v1.QueueJson>({ method: "GET", ...request });
-    return v1.decodeQueue(await this.transport.send({ method: "PUT", ...request, body: { ...rules, ...changed } }));
+    const sent = this.transport.send<v1.QueueJson>({ method: "PUT", ...request, body: { ...rules, ...changed } });
+    return v1.decodeQueue(await sent.catch(inGivenNames([settings], v1.QUEUE_RULES_EARLIER_NAMES)));
   }
 
   /** Stops delivering a queue's tasks. Running tasks continue, and new ones are accepted. */
@@ -53,11 +55,15 @@ export class QueueCalls extends TaskCalls {
     const name = nameOf(queue);
     const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks ? true : undefined }, signal };
     for (let previous = Infinity; ;) {
-      const { stats, paused, rules } = v1.decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
+      const {
+        stats,
+        paused,
+        settings = {},
+      } = v1.decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
       const unfinished = stats.pending + stats.scheduled + stats.available + stats.running + stats.retryable;
       const remaining = unfinished + stats.completed + stats.discarded + stats.cancelled;
       // The store clears the settings last, so they can outlive the last task.
-      if (remaining === 0 && !paused && !Object.values(rules).some(Boolean)) return;
+      if (remaining === 0 && !paused && !Object.values(settings).some(Boolean)) return;
       if (remaining >= previous) {
         const leftover = remaining > 0 ? `${remaining} tasks` : "its settings";
         const detail = `queue ${name} was not deleted: ${leftover} remain; stop its producers and try again`;

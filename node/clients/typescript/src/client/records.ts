@@ -2,6 +2,7 @@ import { ConflictError, hasReason } from "../errors.js";
 import { integer, newId, type Body } from "../protocol/codec.js";
 import type { RecordJson } from "../protocol/v1.js";
 import { nameOf } from "../queue.js";
+import { namingOptions, type EncodedTask } from "../task.js";
 import type { CallOptions } from "./base.js";
 import type { RecordsJson } from "./record-session.js";
 import { ScheduleCalls } from "./schedules.js";
@@ -57,17 +58,20 @@ export class RecordCalls extends ScheduleCalls {
   /** A transaction: applies all effects, or none if a condition fails or a record has another lease holder. */
   async write(effects: readonly Effect[], { when = [], waitMs = 0, signal }: WriteOptions = {}): Promise<Written> {
     const encoded: Body[] = [];
+    const tasks: EncodedTask[] = [];
     for (const effect of effects) {
       if ("create" in effect) {
         const { create: queue, payload, ...options } = effect;
-        encoded.push({ create: { queue: nameOf(queue), task: (await this.newTask(queue, payload, options)).body } });
+        const task = await this.newTask(queue, payload, options);
+        tasks.push(task);
+        encoded.push({ create: { queue: nameOf(queue), task: task.body } });
       } else {
         encoded.push(encodeEffect(effect));
       }
     }
     const body = { request_id: newId(), conditions: when.map(encodeCondition), effects: encoded };
     const request = { path: "/records:write", body, waitMs: integer("waitMs", waitMs), signal };
-    const response = await this.recordSession.write({ method: "POST", ...request });
+    const response = await namingOptions(tasks, () => this.recordSession.write({ method: "POST", ...request }));
     for (const seen of [response, ...response.found]) this.recordSession.observe(seen);
     return decodeWritten(response);
   }

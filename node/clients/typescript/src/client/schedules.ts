@@ -1,5 +1,6 @@
 import { hasReason } from "../errors.js";
 import { decode, integer, newId } from "../protocol/codec.js";
+import { inGivenNames } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
 import { defaultsOf, nameOf, type Destination } from "../queue.js";
 import { decodeCreated, encodeTask, validated, withDefaults, type Created, type TaskOptions } from "../task.js";
@@ -10,7 +11,7 @@ import { NamespaceCalls } from "./namespaces.js";
 /** When a schedule ticks, and the options of the tasks that it creates. Give either `cron` or `everyMs`. */
 export interface ScheduleOptions extends Omit<
   TaskOptions,
-  "id" | "delayMs" | "notBeforeMs" | "startByMs" | "parent" | "waitsWith" | "cleanup"
+  "id" | "delayMs" | "notBeforeMs" | "expiresMs" | "startByMs" | "parent" | "waitsWith" | "cleanup"
 > {
   /** A cron expression, such as `30 2 * * *`. */
   cron?: string;
@@ -47,7 +48,8 @@ export class ScheduleCalls extends NamespaceCalls {
       task: { ...task.body, id: (options as TaskOptions).id },
       paused: paused ?? (await this.#isPaused(name, { signal })),
     };
-    return decodeSchedule(await this.transport.send({ method: "PUT", path: path`/schedules/${name}`, body, signal }));
+    const sent = this.transport.send<v1.ScheduleJson>({ method: "PUT", path: path`/schedules/${name}`, body, signal });
+    return decodeSchedule(await sent.catch(inGivenNames([options], v1.NEW_TASK_EARLIER_NAMES)));
   }
 
   /** Returns a schedule. Throws `SCHEDULE_NOT_FOUND` if there is none. */
@@ -103,5 +105,5 @@ export class ScheduleCalls extends NamespaceCalls {
 
 function decodeSchedule(json: v1.ScheduleJson): Schedule {
   const { task, ...schedule } = v1.decodeSchedule(json);
-  return { ...schedule, task: { ...task, payload: decode(task.payload, task.contentType) } };
+  return { ...schedule, task: Object.assign(task, { payload: decode(task.payload, task.contentType) }) };
 }

@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { performance } from "../clock.js";
 import { ConflictError, hasReason } from "../errors.js";
 import { integer, withJson } from "../protocol/codec.js";
+import { either } from "../protocol/names.js";
 import { WRITE_WAIT_MS_MAX } from "../protocol/v1.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
@@ -38,8 +39,9 @@ export class Store extends WorkflowCalls {
    * was lost before `work` ended.
    */
   async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
-    const { leaseMs = LEASE_MS, waitMs = Infinity, holder = hostname(), drop = true, signal } = options;
-    const { lease, sentAt } = await this.#acquire(key, { leaseMs, waitMs, holder, drop, signal });
+    const { leaseMs = LEASE_MS, waitMs = Infinity, holder = hostname(), signal } = options;
+    const ephemeral = either(options, "ephemeral", "drop") ?? true;
+    const { lease, sentAt } = await this.#acquire(key, { leaseMs, waitMs, holder, ephemeral, signal });
     const { logger } = this.transport;
     const extend = (signal: AbortSignal, deadlineMs: number) => this.#extend(lease, leaseMs, signal, deadlineMs);
     const lock = new RenewedLock(lease, leaseMs || LEASE_MS, sentAt, extend, logger);
@@ -83,13 +85,14 @@ export class Store extends WorkflowCalls {
 
   /** Also returns the earliest time at which the lease can have started. */
   async #acquire(key: string, options: LockOptions): Promise<{ lease: Lease; sentAt: number }> {
-    const { holder, drop, leaseMs = 0, waitMs = 0, signal } = options;
+    const { holder, leaseMs = 0, waitMs = 0, signal } = options;
+    const ephemeral = either(options, "ephemeral", "drop");
     for (const end = performance.now() + waitMs; ;) {
       let sentAt = performance.now();
       const leftMs = Math.max(end - sentAt, 0);
       try {
         const wait = { waitMs: Math.min(leftMs, WRITE_WAIT_MS_MAX), signal };
-        const { revision } = await this.writeOne(key, { acquire: key, holder, leaseMs, drop }, wait);
+        const { revision } = await this.writeOne(key, { acquire: key, holder, leaseMs, ephemeral }, wait);
         const lease = withJson({ key, token: revision });
         while (performance.now() - sentAt > (leaseMs || LEASE_MS) / 3) {
           // The lease started at an unknown point in the long poll, so renew it.

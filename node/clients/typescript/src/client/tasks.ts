@@ -3,6 +3,7 @@ import { Failure, Release, encodeOutcome, encodeRenewal, leaseJson, settleJson }
 import type { FailureOptions, Outcome, ReleaseOptions, TaskLease } from "../outcome.js";
 import { batches } from "../protocol/batches.js";
 import { integer, itemError, newId, toFields, type ItemJson } from "../protocol/codec.js";
+import { either, inGivenNames } from "../protocol/names.js";
 import { FILTER_FIELDS, GET_WAIT_MS_MAX, type Filter, type TaskJson, type TaskState } from "../protocol/v1.js";
 import { nameOf, type QueueRef } from "../queue.js";
 import { decodeClaimed, decodeTask, type ClaimedJson, type Task } from "../task.js";
@@ -13,6 +14,8 @@ import { ProducerCalls } from "./producer.js";
 
 export interface ClaimOptions extends CallOptions {
   /** Defaults to 1. */
+  maxTasks?: number;
+  /** @deprecated Use `maxTasks`. */
   tasksMax?: number;
   /** Long polling: how long to wait for the first task, at most a minute. */
   waitMs?: number;
@@ -76,19 +79,19 @@ export class TaskCalls extends ProducerCalls {
   }
 
   /** Leases tasks from the first queue that has any. The caller must extend and settle them, as `Worker` does. */
-  async claim<P, R>(
-    queues: QueueRef<P, R> | QueueRef<P, R>[],
-    { tasksMax = 1, waitMs = 0, leaseMs = 0, worker, signal }: ClaimOptions = {},
-  ): Promise<Task<P, R>[]> {
+  async claim<P, R>(queues: QueueRef<P, R> | QueueRef<P, R>[], options: ClaimOptions = {}): Promise<Task<P, R>[]> {
+    const { waitMs = 0, leaseMs = 0, worker, signal } = options;
+    const maxTasks = either(options, "maxTasks", "tasksMax") ?? 1;
     const body = {
       queues: [queues].flat().map(nameOf),
       claim_id: newId(),
-      tasks_max: integer("tasksMax", tasksMax),
+      tasks_max: integer("tasksMax" in options ? "tasksMax" : "maxTasks", maxTasks),
       lease_ms: integer("leaseMs", leaseMs),
       worker,
     };
     const request = { path: "/tasks:claim", body, waitMs: integer("waitMs", waitMs), signal };
-    const { tasks } = await this.transport.send<{ tasks: ClaimedJson[] }>({ method: "POST", ...request });
+    const sent = this.transport.send<{ tasks: ClaimedJson[] }>({ method: "POST", ...request });
+    const { tasks } = await sent.catch(inGivenNames([options], { maxTasks: "tasksMax" }));
     return tasks.map(decodeClaimed<P, R>);
   }
 

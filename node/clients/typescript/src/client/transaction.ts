@@ -2,6 +2,7 @@
 
 import { encodeOutcome, leaseJson, settleJson, type Outcome, type TaskLease } from "../outcome.js";
 import { encode, integer, parseJson, withJson, type Body } from "../protocol/codec.js";
+import { either } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import type { NewTask } from "../task.js";
@@ -28,6 +29,8 @@ export interface AcquireOptions {
   /** Defaults to 30 s. */
   leaseMs?: number;
   /** Delete the record when the lease ends. */
+  ephemeral?: boolean;
+  /** @deprecated Use `ephemeral`. */
   drop?: boolean;
 }
 
@@ -87,7 +90,8 @@ export function encodeEffect(effect: Exclude<Effect, { create: unknown }>): Body
     return { add: { key, by: exact("by", by), max: limit, ttl_ms: integer("ttlMs", ttlMs) } };
   }
   if ("acquire" in effect) {
-    const { acquire: key, holder, leaseMs = 0, drop } = effect;
+    const { acquire: key, holder, leaseMs = 0 } = effect;
+    const drop = either(effect, "ephemeral", "drop");
     return { acquire: { key, holder, lease_ms: integer("leaseMs", leaseMs), drop } };
   }
   if ("settle" in effect) return { settle: settleJson(leaseJson(effect.settle), encodeOutcome(effect.outcome)) };

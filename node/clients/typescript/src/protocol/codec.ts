@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import { unixMs } from "../clock.js";
-import { StoreError } from "../errors.js";
+import type { StoreError } from "../errors.js";
+import { givenTwice, rejection } from "./names.js";
 
 export const JSON_TYPE = "application/json";
 
@@ -12,7 +13,7 @@ export type Body = Record<string, unknown>;
 export type ItemJson<T> = (T & { error?: undefined }) | { error: { reason: string; message: string } };
 
 export function itemError({ reason, message }: { reason: string; message: string }): StoreError {
-  return new StoreError(reason, message);
+  return rejection(reason, message);
 }
 
 type Replacer = (key: string, value: unknown) => unknown;
@@ -90,7 +91,9 @@ export function toFields(options: object, fields: Readonly<Record<string, string
   for (const [option, value] of Object.entries(options)) {
     const field = Object.hasOwn(fields, option) ? fields[option] : undefined;
     if (field === undefined) throw new TypeError(`unknown option ${option}`);
-    if (value !== undefined) body[field] = typeof value === "number" ? integer(option, value) : value;
+    if (value === undefined) continue;
+    if (field in body) throw givenTwice(...Object.keys(options).filter((name) => fields[name] === field));
+    body[field] = typeof value === "number" ? integer(option, value) : value;
   }
   return body;
 }

@@ -14,7 +14,7 @@ const DEFAULTS = v1.decodeNewTask({});
 /** Throws `INVALID_FIELD` or `TOO_LARGE` if the store would. */
 export function checkNewTask(queue: string, json: v1.NewTaskJson): void {
   const task = v1.decodeNewTask(json);
-  const { id, labels, notBeforeMs, startByMs } = task;
+  const { id, labels, notBeforeMs } = task;
   for (const [field, value] of Object.entries(task)) {
     const type = typeof DEFAULTS[field as keyof v1.NewTask];
     check(typeof value === type, field, `must be a ${type === "object" ? "list" : type}`);
@@ -30,11 +30,11 @@ export function checkNewTask(queue: string, json: v1.NewTaskJson): void {
     check(!!task.uniqueKey, "uniqueKey", "is required with uniqueRunning or replace");
   check(!(task.cleanup && task.needsSuccess), "cleanup", "must not be combined with needsSuccess");
   checkRange("priority", task.priority, 0, v1.NEW_TASK_PRIORITY_MAX);
-  checkRange("attemptsMax", task.attemptsMax, 0, v1.NEW_TASK_ATTEMPTS_MAX);
+  checkRange("attemptsMax", task.maxAttempts ?? 0, 0, v1.NEW_TASK_ATTEMPTS_MAX);
   checkRange("leaseMs", task.leaseMs, LEASE_MS_MIN, v1.NEW_TASK_LEASE_MS_MAX);
   const latestMs = unixMs() + v1.RELEASE_DELAY_MS_MAX;
   checkRange("notBeforeMs", notBeforeMs, TIME_MS_MIN, latestMs);
-  checkRange("startByMs", startByMs, notBeforeMs || TIME_MS_MIN, latestMs);
+  checkRange("startByMs", task.expiresMs ?? 0, notBeforeMs || TIME_MS_MIN, latestMs);
   const labelsMax = v1.NEW_TASK_LABELS_MAX;
   check(
     labels.length <= labelsMax,
@@ -67,5 +67,7 @@ function checkRange(field: string, value: number, min: number, max: number): voi
 }
 
 function check(isValid: boolean, field: string, bound: string, reason = "INVALID_FIELD"): void {
-  if (!isValid) throw new StoreError(reason, `${field} ${bound}`, { field, bound });
+  if (isValid) return;
+  const [name = field] = Object.entries(v1.NEW_TASK_EARLIER_NAMES).find(([, earlier]) => earlier === field) ?? [];
+  throw new StoreError(reason, `${name} ${bound}`, { field, bound });
 }

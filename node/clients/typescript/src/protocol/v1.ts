@@ -1,5 +1,7 @@
 // Generated from the `.proto` files by `cargo xtask generate`. Do not edit.
 
+import { aliases, standardCopy } from "./aliases.js";
+
 export const NEW_TASK_KIND_BYTES_MAX = 128;
 export const NEW_TASK_PAYLOAD_BYTES_MAX = 1048576;
 export const NEW_TASK_CONTENT_TYPE_BYTES_MAX = 128;
@@ -86,6 +88,61 @@ export const RESUME_GROUP_GROUP_BYTES_MAX = 128;
 export const LIST_NAMESPACES_PAGE_SIZE_MAX = 1000;
 export const LIST_SCHEDULES_PAGE_SIZE_MAX = 1000;
 
+/** The option that sets each field of a request. */
+export const OPTION_NAMES: Partial<globalThis.Record<string, string>> = {
+  after_key: "afterKey",
+  after_revision: "afterRevision",
+  attempts_max: "maxAttempts",
+  before_ms: "beforeMs",
+  bytes_max: "maxBytes",
+  claim_id: "claimId",
+  content_type: "contentType",
+  crashes_max: "maxLeaseExpirations",
+  delay_ms: "delayMs",
+  duration_ms: "durationMs",
+  every_ms: "everyMs",
+  finished_before_ms: "finishedBeforeMs",
+  finished_from_ms: "finishedFromMs",
+  group_running_max: "maxGroupConcurrency",
+  group_starts_max: "groupRateLimit",
+  group_starts_per_ms: "groupRatePeriodMs",
+  if_revision: "ifRevision",
+  keep_ms: "retentionMs",
+  keep_payloads: "keepPayloads",
+  keep_tasks: "retentionCount",
+  lease_ms: "leaseMs",
+  lease_token: "leaseToken",
+  max_bytes: "maxBytes",
+  max_length: "maxLength",
+  min_revision: "minRevision",
+  needs_success: "needsSuccess",
+  newest_first: "newestFirst",
+  not_before_ms: "notBeforeMs",
+  page_size: "pageSize",
+  page_token: "pageToken",
+  pause_group: "pauseGroup",
+  paused_by: "pausedBy",
+  payload_contains: "payloadContains",
+  request_id: "requestId",
+  retry_after_ms: "retryAfterMs",
+  retry_ms_first: "backoffInitialMs",
+  retry_ms_max: "backoffMaxMs",
+  run_ms_max: "timeoutMs",
+  running_max: "maxConcurrency",
+  since_ms: "sinceMs",
+  start_by_ms: "expiresMs",
+  starts_max: "rateLimit",
+  starts_per_ms: "ratePeriodMs",
+  tasks_max: "maxTasks",
+  time_zone: "timeZone",
+  ttl_ms: "ttlMs",
+  unique_key: "uniqueKey",
+  unique_running: "uniqueRunning",
+  wait_ms: "waitMs",
+  waits_with: "waitsWith",
+  with_tasks: "withTasks",
+};
+
 const EMPTY = Buffer.alloc(0);
 
 function fromBase64(text: string): Uint8Array {
@@ -106,11 +163,12 @@ export interface CreateResponseJson {
 }
 
 export function decodeCreateResponse(json: CreateResponseJson): CreateResponse {
-  return {
+  const decoded: CreateResponse = {
     id: json.id ?? "",
     revision: BigInt(json.revision ?? 0),
     existed: json.existed ?? false,
   };
+  return decoded;
 }
 
 /** Selects the tasks in a queue that match all given fields. */
@@ -166,7 +224,7 @@ export interface FilterJson {
 }
 
 export function decodeFilter(json: FilterJson): Filter {
-  return {
+  const decoded: Filter = {
     queue: json.queue ?? "",
     states: json.states ?? [],
     kind: json.kind ?? "",
@@ -180,6 +238,7 @@ export function decodeFilter(json: FilterJson): Filter {
     beforeMs: json.before_ms ?? 0,
     payloadContains: json.payload_contains ?? "",
   };
+  return decoded;
 }
 
 export const FILTER_FIELDS = {
@@ -200,6 +259,8 @@ export const FILTER_FIELDS = {
 export interface Group {
   group: string;
   /** The group's own limits. */
+  readonly settings?: StandardGroupLimits;
+  /** @deprecated Use `settings`. */
   limits: GroupLimits;
   paused: boolean;
   /** Unix time in milliseconds at which a timed pause ends. */
@@ -226,8 +287,12 @@ export interface GroupJson {
   waits_until_ms?: number;
 }
 
+export const GROUP_ALIASES = {
+  settings: standardCopy("limits", () => GROUP_LIMITS_EARLIER_NAMES),
+};
+
 export function decodeGroup(json: GroupJson): Group {
-  return {
+  const decoded: Group = {
     group: json.group ?? "",
     limits: decodeGroupLimits(json.limits ?? {}),
     paused: json.paused ?? false,
@@ -238,18 +303,25 @@ export function decodeGroup(json: GroupJson): Group {
     waitsFor: json.waits_for ?? "UNSPECIFIED",
     waitsUntilMs: json.waits_until_ms ?? 0,
   };
+  return Object.defineProperties(decoded, GROUP_ALIASES);
 }
 
 /** The limits of one group. 0 selects the queue's setting. */
 export interface GroupLimits {
   /** Concurrency limit: the maximum number of running tasks. A FIFO group always runs one. */
+  maxConcurrency?: number;
+  /** @deprecated Use `maxConcurrency`. */
   runningMax: number;
   /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
+  rateLimit?: number;
+  /** @deprecated Use `rateLimit`. */
   startsMax: number;
   /**
-   * Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1 second. At most
-   * 1 day.
+   * Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1 second. At
+   * most 1 day.
    */
+  ratePeriodMs?: number;
+  /** @deprecated Use `ratePeriodMs`. */
   startsPerMs: number;
 }
 
@@ -259,17 +331,44 @@ export interface GroupLimitsJson {
   starts_per_ms?: number;
 }
 
+/** The limits of one group. 0 selects the queue's setting. */
+export interface StandardGroupLimits {
+  /** Concurrency limit: the maximum number of running tasks. A FIFO group always runs one. */
+  maxConcurrency: number;
+  /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
+  rateLimit: number;
+  /**
+   * Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1 second. At
+   * most 1 day.
+   */
+  ratePeriodMs: number;
+}
+
+export const GROUP_LIMITS_EARLIER_NAMES = {
+  maxConcurrency: "runningMax",
+  rateLimit: "startsMax",
+  ratePeriodMs: "startsPerMs",
+} as const;
+
+export const GROUP_LIMITS_ALIASES = {
+  ...aliases(GROUP_LIMITS_EARLIER_NAMES),
+};
+
 export function decodeGroupLimits(json: GroupLimitsJson): GroupLimits {
-  return {
+  const decoded: GroupLimits = {
     runningMax: json.running_max ?? 0,
     startsMax: json.starts_max ?? 0,
     startsPerMs: json.starts_per_ms ?? 0,
   };
+  return Object.defineProperties(decoded, GROUP_LIMITS_ALIASES);
 }
 
 export const GROUP_LIMITS_FIELDS = {
+  maxConcurrency: "running_max",
   runningMax: "running_max",
+  rateLimit: "starts_max",
   startsMax: "starts_max",
+  ratePeriodMs: "starts_per_ms",
   startsPerMs: "starts_per_ms",
 };
 
@@ -281,6 +380,8 @@ export interface ListedQueue {
   recent: QueueSample[];
   paused: boolean;
   /** Whether the queue has non-default settings. */
+  hasSettings?: boolean;
+  /** @deprecated Use `hasSettings`. */
   hasRules: boolean;
   /** Queue length limit; 0 means unlimited. */
   maxLength: number;
@@ -305,8 +406,16 @@ export interface ListedQueueJson {
   no_worker?: boolean;
 }
 
+export const LISTED_QUEUE_EARLIER_NAMES = {
+  hasSettings: "hasRules",
+} as const;
+
+export const LISTED_QUEUE_ALIASES = {
+  ...aliases(LISTED_QUEUE_EARLIER_NAMES),
+};
+
 export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
-  return {
+  const decoded: ListedQueue = {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     stats: decodeQueueStatsResponse(json.stats ?? {}),
@@ -317,6 +426,7 @@ export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
     maxBytes: json.max_bytes ?? 0,
     noWorker: json.no_worker ?? false,
   };
+  return Object.defineProperties(decoded, LISTED_QUEUE_ALIASES);
 }
 
 export interface ListedWorkflow {
@@ -356,7 +466,7 @@ export interface ListedWorkflowJson {
 }
 
 export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
-  return {
+  const decoded: ListedWorkflow = {
     id: json.id ?? "",
     queue: json.queue ?? "",
     state: json.state ?? "UNSPECIFIED",
@@ -368,6 +478,7 @@ export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
     failingStep: json.failing_step ?? "",
     failingError: json.failing_error ?? "",
   };
+  return decoded;
 }
 
 export interface NewTask {
@@ -389,6 +500,8 @@ export interface NewTask {
    * Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over about 28
    * hours). At most 1,000.
    */
+  maxAttempts?: number;
+  /** @deprecated Use `maxAttempts`. */
   attemptsMax: number;
   /**
    * Deduplication key: if a task with this key is already waiting in the queue, nothing is created and the
@@ -415,11 +528,15 @@ export interface NewTask {
    */
   labels: string[];
   /** Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout. */
+  timeoutMs?: number;
+  /** @deprecated Use `timeoutMs`. */
   runMsMax: number;
   /**
    * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
    * means never.
    */
+  expiresMs?: number;
+  /** @deprecated Use `expiresMs`. */
   startByMs: number;
   /** Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried. */
   needsSuccess: boolean;
@@ -460,8 +577,18 @@ export interface NewTaskJson {
   tracestate?: string;
 }
 
+export const NEW_TASK_EARLIER_NAMES = {
+  maxAttempts: "attemptsMax",
+  timeoutMs: "runMsMax",
+  expiresMs: "startByMs",
+} as const;
+
+export const NEW_TASK_ALIASES = {
+  ...aliases(NEW_TASK_EARLIER_NAMES),
+};
+
 export function decodeNewTask(json: NewTaskJson): NewTask {
-  return {
+  const decoded: NewTask = {
     id: json.id ?? "",
     kind: json.kind ?? "",
     payload: fromBase64(json.payload ?? ""),
@@ -484,6 +611,7 @@ export function decodeNewTask(json: NewTaskJson): NewTask {
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
+  return Object.defineProperties(decoded, NEW_TASK_ALIASES);
 }
 
 export const NEW_TASK_FIELDS = {
@@ -494,6 +622,7 @@ export const NEW_TASK_FIELDS = {
   priority: "priority",
   notBeforeMs: "not_before_ms",
   leaseMs: "lease_ms",
+  maxAttempts: "attempts_max",
   attemptsMax: "attempts_max",
   uniqueKey: "unique_key",
   uniqueRunning: "unique_running",
@@ -501,7 +630,9 @@ export const NEW_TASK_FIELDS = {
   group: "group",
   parent: "parent",
   labels: "labels",
+  timeoutMs: "run_ms_max",
   runMsMax: "run_ms_max",
+  expiresMs: "start_by_ms",
   startByMs: "start_by_ms",
   needsSuccess: "needs_success",
   cleanup: "cleanup",
@@ -515,6 +646,8 @@ export interface Queue {
   queue: string;
   paused: boolean;
   /** Queue settings. */
+  readonly settings?: StandardQueueRules;
+  /** @deprecated Use `settings`. */
   rules: QueueRules;
   stats: QueueStatsResponse;
 }
@@ -527,14 +660,19 @@ export interface QueueJson {
   stats?: QueueStatsResponseJson;
 }
 
+export const QUEUE_ALIASES = {
+  settings: standardCopy("rules", () => QUEUE_RULES_EARLIER_NAMES),
+};
+
 export function decodeQueue(json: QueueJson): Queue {
-  return {
+  const decoded: Queue = {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     paused: json.paused ?? false,
     rules: decodeQueueRules(json.rules ?? {}),
     stats: decodeQueueStatsResponse(json.stats ?? {}),
   };
+  return Object.defineProperties(decoded, QUEUE_ALIASES);
 }
 
 /** Queue settings. 0 selects the default, which is unlimited unless stated otherwise. */
@@ -543,36 +681,56 @@ export interface QueueRules {
    * Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At
    * most 1,000.
    */
+  maxAttempts?: number;
+  /** @deprecated Use `maxAttempts`. */
   attemptsMax: number;
   /**
    * Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if
    * that is higher. At most 1,000.
    */
+  maxLeaseExpirations?: number;
+  /** @deprecated Use `maxLeaseExpirations`. */
   crashesMax: number;
   /**
    * Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second. At
    * most 3,650 days.
    */
+  backoffInitialMs?: number;
+  /** @deprecated Use `backoffInitialMs`. */
   retryMsFirst: number;
   /** Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. */
+  backoffMaxMs?: number;
+  /** @deprecated Use `backoffMaxMs`. */
   retryMsMax: number;
   /** Concurrency limit: the maximum number of running tasks, across all workers. */
+  maxConcurrency?: number;
+  /** @deprecated Use `maxConcurrency`. */
   runningMax: number;
   /** Concurrency limit per group: the maximum number of running tasks in each group. */
+  maxGroupConcurrency?: number;
+  /** @deprecated Use `maxGroupConcurrency`. */
   groupRunningMax: number;
   /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
+  rateLimit?: number;
+  /** @deprecated Use `rateLimit`. */
   startsMax: number;
   /** Rate limit period. Defaults to 1 second. At most 1 day. */
+  ratePeriodMs?: number;
+  /** @deprecated Use `ratePeriodMs`. */
   startsPerMs: number;
   /**
    * Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner. At
    * most 90 days.
    */
+  retentionMs?: number;
+  /** @deprecated Use `retentionMs`. */
   keepMs: number;
   /**
    * Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum. At most
    * 1,000,000.
    */
+  retentionCount?: number;
+  /** @deprecated Use `retentionCount`. */
   keepTasks: number;
   /**
    * FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
@@ -593,8 +751,12 @@ export interface QueueRules {
    * Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window.
    * At most 1,000,000.
    */
+  groupRateLimit?: number;
+  /** @deprecated Use `groupRateLimit`. */
   groupStartsMax: number;
   /** Period of the rate limit per group. Defaults to 1 second. At most 1 day. */
+  groupRatePeriodMs?: number;
+  /** @deprecated Use `groupRatePeriodMs`. */
   groupStartsPerMs: number;
   /**
    * Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take
@@ -622,8 +784,93 @@ export interface QueueRulesJson {
   keep_payloads?: boolean;
 }
 
+/** Queue settings. 0 selects the default, which is unlimited unless stated otherwise. */
+export interface StandardQueueRules {
+  /**
+   * Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At
+   * most 1,000.
+   */
+  maxAttempts: number;
+  /**
+   * Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if
+   * that is higher. At most 1,000.
+   */
+  maxLeaseExpirations: number;
+  /**
+   * Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second. At
+   * most 3,650 days.
+   */
+  backoffInitialMs: number;
+  /** Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. */
+  backoffMaxMs: number;
+  /** Concurrency limit: the maximum number of running tasks, across all workers. */
+  maxConcurrency: number;
+  /** Concurrency limit per group: the maximum number of running tasks in each group. */
+  maxGroupConcurrency: number;
+  /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
+  rateLimit: number;
+  /** Rate limit period. Defaults to 1 second. At most 1 day. */
+  ratePeriodMs: number;
+  /**
+   * Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner. At
+   * most 90 days.
+   */
+  retentionMs: number;
+  /**
+   * Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum. At most
+   * 1,000,000.
+   */
+  retentionCount: number;
+  /**
+   * FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
+   * finishes. Can be changed only while the queue has no unfinished tasks.
+   */
+  ordered: boolean;
+  /**
+   * Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed
+   * it is rejected with QUEUE_FULL; retries and redrives never are.
+   */
+  maxLength: number;
+  /**
+   * Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is
+   * rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
+   */
+  maxBytes: number;
+  /**
+   * Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window.
+   * At most 1,000,000.
+   */
+  groupRateLimit: number;
+  /** Period of the rate limit per group. Defaults to 1 second. At most 1 day. */
+  groupRatePeriodMs: number;
+  /**
+   * Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take
+   * only spare storage, and are the first history to be evicted.
+   */
+  keepPayloads: boolean;
+}
+
+export const QUEUE_RULES_EARLIER_NAMES = {
+  maxAttempts: "attemptsMax",
+  maxLeaseExpirations: "crashesMax",
+  backoffInitialMs: "retryMsFirst",
+  backoffMaxMs: "retryMsMax",
+  maxConcurrency: "runningMax",
+  maxGroupConcurrency: "groupRunningMax",
+  rateLimit: "startsMax",
+  ratePeriodMs: "startsPerMs",
+  retentionMs: "keepMs",
+  retentionCount: "keepTasks",
+  groupRateLimit: "groupStartsMax",
+  groupRatePeriodMs: "groupStartsPerMs",
+} as const;
+
+export const QUEUE_RULES_ALIASES = {
+  ...aliases(QUEUE_RULES_EARLIER_NAMES),
+};
+
 export function decodeQueueRules(json: QueueRulesJson): QueueRules {
-  return {
+  const decoded: QueueRules = {
     attemptsMax: json.attempts_max ?? 0,
     crashesMax: json.crashes_max ?? 0,
     retryMsFirst: json.retry_ms_first ?? 0,
@@ -641,23 +888,36 @@ export function decodeQueueRules(json: QueueRulesJson): QueueRules {
     groupStartsPerMs: json.group_starts_per_ms ?? 0,
     keepPayloads: json.keep_payloads ?? false,
   };
+  return Object.defineProperties(decoded, QUEUE_RULES_ALIASES);
 }
 
 export const QUEUE_RULES_FIELDS = {
+  maxAttempts: "attempts_max",
   attemptsMax: "attempts_max",
+  maxLeaseExpirations: "crashes_max",
   crashesMax: "crashes_max",
+  backoffInitialMs: "retry_ms_first",
   retryMsFirst: "retry_ms_first",
+  backoffMaxMs: "retry_ms_max",
   retryMsMax: "retry_ms_max",
+  maxConcurrency: "running_max",
   runningMax: "running_max",
+  maxGroupConcurrency: "group_running_max",
   groupRunningMax: "group_running_max",
+  rateLimit: "starts_max",
   startsMax: "starts_max",
+  ratePeriodMs: "starts_per_ms",
   startsPerMs: "starts_per_ms",
+  retentionMs: "keep_ms",
   keepMs: "keep_ms",
+  retentionCount: "keep_tasks",
   keepTasks: "keep_tasks",
   ordered: "ordered",
   maxLength: "max_length",
   maxBytes: "max_bytes",
+  groupRateLimit: "group_starts_max",
   groupStartsMax: "group_starts_max",
+  groupRatePeriodMs: "group_starts_per_ms",
   groupStartsPerMs: "group_starts_per_ms",
   keepPayloads: "keep_payloads",
 };
@@ -687,7 +947,7 @@ export interface QueueSampleJson {
 }
 
 export function decodeQueueSample(json: QueueSampleJson): QueueSample {
-  return {
+  const decoded: QueueSample = {
     agoMs: json.ago_ms ?? 0,
     available: json.available ?? 0,
     createdTotal: json.created_total ?? 0,
@@ -697,6 +957,7 @@ export function decodeQueueSample(json: QueueSampleJson): QueueSample {
     runsTotal: json.runs_total ?? 0,
     runMsTotal: json.run_ms_total ?? 0,
   };
+  return decoded;
 }
 
 export interface QueueStatsResponse {
@@ -714,6 +975,8 @@ export interface QueueStatsResponse {
   /** Failed attempts. */
   failedTotal: number;
   /** Lease expirations. */
+  leaseExpirationsTotal?: number;
+  /** @deprecated Use `leaseExpirationsTotal`. */
   abandonedTotal: number;
   discardedTotal: number;
   payloadBytes: number;
@@ -744,8 +1007,16 @@ export interface QueueStatsResponseJson {
   unfinished_bytes?: number;
 }
 
+export const QUEUE_STATS_RESPONSE_EARLIER_NAMES = {
+  leaseExpirationsTotal: "abandonedTotal",
+} as const;
+
+export const QUEUE_STATS_RESPONSE_ALIASES = {
+  ...aliases(QUEUE_STATS_RESPONSE_EARLIER_NAMES),
+};
+
 export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueStatsResponse {
-  return {
+  const decoded: QueueStatsResponse = {
     scheduled: json.scheduled ?? 0,
     available: json.available ?? 0,
     running: json.running ?? 0,
@@ -763,6 +1034,7 @@ export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueSta
     pending: json.pending ?? 0,
     unfinishedBytes: json.unfinished_bytes ?? 0,
   };
+  return Object.defineProperties(decoded, QUEUE_STATS_RESPONSE_ALIASES);
 }
 
 export interface Record {
@@ -795,7 +1067,7 @@ export interface RecordJson {
 }
 
 export function decodeRecord(json: RecordJson): Record {
-  return {
+  const decoded: Record = {
     key: json.key ?? "",
     value: fromBase64(json.value ?? ""),
     revision: BigInt(json.revision ?? 0),
@@ -804,6 +1076,7 @@ export function decodeRecord(json: RecordJson): Record {
     leaseToken: BigInt(json.lease_token ?? 0),
     leaseMs: json.lease_ms ?? 0,
   };
+  return decoded;
 }
 
 export interface Schedule {
@@ -841,7 +1114,7 @@ export interface ScheduleJson {
 }
 
 export function decodeSchedule(json: ScheduleJson): Schedule {
-  return {
+  const decoded: Schedule = {
     namespace: json.namespace ?? "",
     name: json.name ?? "",
     queue: json.queue ?? "",
@@ -855,6 +1128,7 @@ export function decodeSchedule(json: ScheduleJson): Schedule {
     lastId: json.last_id ?? "",
     pausedBy: json.paused_by ?? "",
   };
+  return decoded;
 }
 
 export interface StepCount {
@@ -868,10 +1142,11 @@ export interface StepCountJson {
 }
 
 export function decodeStepCount(json: StepCountJson): StepCount {
-  return {
+  const decoded: StepCount = {
     state: json.state ?? "UNSPECIFIED",
     steps: json.steps ?? 0,
   };
+  return decoded;
 }
 
 export interface Task {
@@ -887,12 +1162,16 @@ export interface Task {
   /** Lease duration. */
   leaseMs: number;
   /** Maximum attempts before the task is dead-lettered. */
+  maxAttempts?: number;
+  /** @deprecated Use `maxAttempts`. */
   attemptsMax: number;
   /** Current state. DISCARDED is the dead-letter state. */
   state: TaskState;
   /** Number of failed attempts, plus the one that is running or has succeeded. */
   attempts: number;
   /** Number of lease expirations. */
+  leaseExpirations?: number;
+  /** @deprecated Use `leaseExpirations`. */
   abandonments: number;
   /** Unix time in milliseconds at which the task was created. */
   createdMs: number;
@@ -928,11 +1207,15 @@ export interface Task {
   progress: string;
   labels: string[];
   /** Timeout of each attempt; 0 means no timeout. */
+  timeoutMs?: number;
+  /** @deprecated Use `timeoutMs`. */
   runMsMax: number;
   /**
    * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
    * means never.
    */
+  expiresMs?: number;
+  /** @deprecated Use `expiresMs`. */
   startByMs: number;
   /** Whether the task runs only if all its children complete. */
   needsSuccess: boolean;
@@ -1002,8 +1285,19 @@ export interface TaskJson {
   tracestate?: string;
 }
 
+export const TASK_EARLIER_NAMES = {
+  maxAttempts: "attemptsMax",
+  leaseExpirations: "abandonments",
+  timeoutMs: "runMsMax",
+  expiresMs: "startByMs",
+} as const;
+
+export const TASK_ALIASES = {
+  ...aliases(TASK_EARLIER_NAMES),
+};
+
 export function decodeTask(json: TaskJson): Task {
-  return {
+  const decoded: Task = {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     id: json.id ?? "",
@@ -1047,6 +1341,7 @@ export function decodeTask(json: TaskJson): Task {
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
+  return Object.defineProperties(decoded, TASK_ALIASES);
 }
 
 /** The error of a failed attempt. */
@@ -1068,12 +1363,13 @@ export interface TaskErrorJson {
 }
 
 export function decodeTaskError(json: TaskErrorJson): TaskError {
-  return {
+  const decoded: TaskError = {
     failedMs: json.failed_ms ?? 0,
     message: json.message ?? "",
     startedMs: json.started_ms ?? 0,
     worker: json.worker ?? "",
   };
+  return decoded;
 }
 
 /** A newer store may add values. */

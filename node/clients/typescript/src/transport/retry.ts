@@ -4,6 +4,7 @@
 // are set before the first attempt, so a request with an unknown outcome can be retried on any member.
 
 import { StoreError, hasReason } from "../errors.js";
+import { rejection } from "../protocol/names.js";
 import type { NoResponse } from "./connections.js";
 import type { Response } from "./http1.js";
 
@@ -65,7 +66,7 @@ function parseProblem(text: string): StoreError | undefined {
     const { reason, detail, ...rest } = JSON.parse(text) as Record<string, unknown>;
     if (typeof reason !== "string" || typeof detail !== "string") return undefined;
     const facts = Object.entries(rest).filter(([name]) => !["type", "title", "status"].includes(name));
-    return new StoreError(reason, detail, Object.fromEntries(facts));
+    return rejection(reason, detail, Object.fromEntries(facts));
   } catch {
     return undefined;
   }

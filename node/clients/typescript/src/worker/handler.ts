@@ -3,7 +3,7 @@ import { describe, errorInfo, isError } from "../error-info.js";
 import type { Lenient, None } from "../lenient.js";
 import { Failure, RELEASE, Release, encodeOutcome, type Settle } from "../outcome.js";
 import { EXTEND_PROGRESS_BYTES_MAX } from "../protocol/v1.js";
-import type { Task } from "../task.js";
+import type { ClaimedTask, Task } from "../task.js";
 
 export interface HandlerContext {
   /** Aborted on a cancellation, a lost lease, a timeout (with a `TimeoutError`), or the end of the grace period. */
@@ -25,7 +25,10 @@ export type Handler<Payload = unknown, Result = unknown, Context = HandlerContex
 ) => Result | Promise<Result>;
 
 /** A handler that may use its worker's store. */
-export type WorkerHandler<Payload = unknown, Result = unknown> = Handler<Payload, Result, WorkerContext>;
+export type WorkerHandler<Payload = unknown, Result = unknown> = (
+  task: ClaimedTask<Payload, Result>,
+  context: WorkerContext,
+) => Result | Promise<Result>;
 
 /** Wraps every attempt, for tracing or metrics. `next` runs the handler. A caller may omit `context`. */
 export interface Middleware {
@@ -71,7 +74,7 @@ export class Attempt implements WorkerContext {
   async run(handler: WorkerHandler, task: Task): Promise<Settle> {
     let result;
     try {
-      result = await handler(task, this);
+      result = await handler(task as ClaimedTask, this);
       // As JSON, an error would be an empty object, and the task would count as completed.
       if (isError(result)) throw result;
     } catch (error) {

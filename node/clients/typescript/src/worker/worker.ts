@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { Store } from "../client/store.js";
+import { either } from "../protocol/names.js";
 import { CLAIM_LEASE_MS_MAX, CLAIM_WORKER_BYTES_MAX } from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import { Engine, type EngineOptions } from "./engine.js";
@@ -19,6 +20,8 @@ export interface WorkerOptions {
   /** How long handlers have to finish at shutdown. Defaults to 25 s. The rest are aborted, and get 2 s to clean up. */
   graceMs?: number;
   /** How long leases are renewed while the event loop is blocked. Defaults to 5 minutes. */
+  maxBlockedMs?: number;
+  /** @deprecated Use `maxBlockedMs`. */
   blockedMaxMs?: number;
   /** Shown on running tasks. It must differ between processes. Defaults to the host name with a random suffix. */
   name?: string;
@@ -37,7 +40,8 @@ export class Worker {
   #engine?: Engine;
 
   constructor(store = new Store(), options: WorkerOptions = {}) {
-    const { concurrency = 10, leaseMs = 0, graceMs = 25_000, blockedMaxMs = 300_000, name = defaultName() } = options;
+    const { concurrency = 10, leaseMs = 0, graceMs = 25_000, name = defaultName() } = options;
+    const maxBlockedMs = either(options, "maxBlockedMs", "blockedMaxMs") ?? 300_000;
     const { read } = new TextEncoder().encodeInto(name, new Uint8Array(CLAIM_WORKER_BYTES_MAX));
     this.store = store;
     this.router = new Router(options.middleware, store.transport.logger, options.failUnknownKinds);
@@ -45,7 +49,7 @@ export class Worker {
       concurrency: Math.floor(within("concurrency", concurrency, 1, 1_000_000)),
       leaseMs: Math.round(within("leaseMs", leaseMs, 0, CLAIM_LEASE_MS_MAX)),
       graceMs: within("graceMs", graceMs, 0, TIMER_MS_MAX),
-      blockedMaxMs: within("blockedMaxMs", blockedMaxMs, 100, Infinity),
+      blockedMaxMs: within("blockedMaxMs" in options ? "blockedMaxMs" : "maxBlockedMs", maxBlockedMs, 100, Infinity),
       name: name.slice(0, read),
     };
   }

@@ -151,7 +151,7 @@ class Channel(virtual.Channel):
         with ignore_permission_denied():
             self._purge(queue)
             return
-        while tasks := self._store.claim(to_queue_name(queue), tasks_max=TASKS_MAX):
+        while tasks := self._store.claim(to_queue_name(queue), max_tasks=TASKS_MAX):
             self._store.settle([(task, Complete()) for task in tasks])
 
     def _size(self, queue: str) -> int:
@@ -193,7 +193,7 @@ class Channel(virtual.Channel):
         }
         start = _not_before(headers.get("eta"))
         if start is not None:
-            options["start"] = start
+            options["not_before"] = start
         self._store.create(to_queue_name(queue), envelope.encode(message), **options)
 
     def _put_fanout(self, exchange: str, message: dict[str, Any], routing_key: str, **_: object) -> None:
@@ -254,7 +254,7 @@ class Channel(virtual.Channel):
         try:
             raw = envelope.decode(task.payload)
             raw["properties"]["delivery_tag"] = tag
-            if task.abandonments or task.attempts > 1:
+            if task.lease_expirations or task.attempts > 1:
                 raw["properties"]["delivery_info"]["redelivered"] = True
             message = self.Message(raw, channel=self)
         except (TypeError, KeyError, ValueError) as error:

@@ -187,7 +187,7 @@ class Consumer:
         return await self._store.claim(
             claim.queues,
             claim_id=claim.id,
-            tasks_max=claim.tasks_max,
+            max_tasks=claim.tasks_max,
             wait=wait,
             lease=self._lease,
             worker=self._worker,

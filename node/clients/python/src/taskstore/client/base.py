@@ -7,7 +7,7 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 from urllib.parse import quote
 
-from taskstore.errors import StoreError
+from taskstore.errors import StoreError, name_given_options
 from taskstore.protocol.tracing import may_be_trace_rejection, without_trace
 from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.transport.retry import Flow, Request, Retrier
@@ -16,7 +16,7 @@ from taskstore.v1 import CLAIM_WAIT_MS_MAX, LIST_PAGE_SIZE_MAX
 from .revisions import SeenRevisions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Mapping
+    from collections.abc import Callable, Coroutine, Iterable, Mapping
 
     from taskstore.transport.async_connection import AsyncConnections
     from taskstore.transport.coalescer import BatchKind
@@ -33,6 +33,15 @@ WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
 """The longest long poll. A longer wait takes several requests."""
 
 
+def naming_options(flow: Flow[T], given: Iterable[str]) -> Flow[T]:
+    """Run a flow whose errors call each option by its name in `given`."""
+    try:
+        return (yield from flow)
+    except StoreError as error:
+        name_given_options(error, given)
+        raise
+
+
 class Operation(Generic[P, T]):
     """Turns a generator into a blocking method of `Store` and a coroutine method of `AsyncStore`."""
 
@@ -40,7 +49,8 @@ class Operation(Generic[P, T]):
         self._flow = flow
 
         def call(store: Any, *args: P.args, **kwargs: P.kwargs) -> Any:
-            return store.run(flow(store, *args, **kwargs))
+            steps = flow(store, *args, **kwargs)
+            return store.run(naming_options(steps, kwargs) if kwargs else steps)
 
         self._call = functools.update_wrapper(call, flow)
         functools.update_wrapper(self, flow)

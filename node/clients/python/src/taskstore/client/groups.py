@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
 from taskstore.protocol.messages import GroupLimits as GroupLimits  # noqa: TC001
+from taskstore.protocol.names import to_standard_names
 from taskstore.protocol.wire import Seconds, milliseconds, moment, to_fields, to_options
 
 from .base import BaseClient, Operation
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
+    from taskstore.protocol.names import DEPRECATED, Deprecated
     from taskstore.transport.retry import Flow
 
 
@@ -25,7 +27,11 @@ class Group:
     """A group with its own settings and task counts."""
 
     name: str
-    limits: GroupLimits
+    if TYPE_CHECKING:
+        limits: Deprecated[GroupLimits] = DEPRECATED
+        """Deprecated: use `settings`. This has their earlier names."""
+    else:
+        limits: GroupLimits
     paused: bool
     paused_until: datetime | None
     """When a timed pause ends."""
@@ -36,6 +42,11 @@ class Group:
     waits_for: str
     """Why its available tasks are not running, such as PAUSE or RATE."""
     waits_until: datetime | None
+
+    @property
+    def settings(self) -> GroupLimits:
+        """The group's own limits, with durations in seconds."""
+        return cast("GroupLimits", to_standard_names(self.limits))
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Group:

@@ -7,6 +7,7 @@ import json
 import re
 from typing import TYPE_CHECKING, Any, Protocol
 
+from taskstore.errors import StoreError, name_given_options
 from taskstore.protocol.validation import check_task, invalid
 
 if TYPE_CHECKING:
@@ -24,7 +25,11 @@ class Transaction(Protocol):
 
 def insert(transaction: Transaction, table: str, queue: str, task: NewTask) -> Any:
     """Validate and insert a task. Return the driver's result, which an asyncio driver needs awaited."""
-    check_task(queue, task.body, task.size)
+    try:
+        check_task(queue, task.body, task.size)
+    except StoreError as error:
+        name_given_options(error, task.option_names)
+        raise
     for link in "parent", "waits_with":
         if task.body.get(link):
             raise invalid(link, "is not supported in an outbox")

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 from urllib.parse import quote
 
 from taskstore.errors import error_for
-from taskstore.protocol.messages import QueueRules as QueueRules  # noqa: TC001
-from taskstore.protocol.messages import QueueStats as QueueStats  # noqa: TC001
+from taskstore.protocol.messages import QueueRules as QueueRules
+from taskstore.protocol.messages import QueueStats as QueueStats
+from taskstore.protocol.names import to_standard_names
 from taskstore.protocol.wire import to_fields, to_options
 
 from .base import BaseClient, Operation
@@ -18,7 +19,10 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
+    from taskstore.protocol.names import DEPRECATED, Deprecated
     from taskstore.transport.retry import Flow
+
+QueueSettings: TypeAlias = QueueRules
 
 STATE_COUNTS = (
     "pending",
@@ -38,15 +42,23 @@ class Queue:
 
     name: str
     paused: bool
-    rules: QueueRules
-    """The queue settings, with durations in seconds."""
+    if TYPE_CHECKING:
+        rules: Deprecated[QueueRules] = DEPRECATED
+        """Deprecated: use `settings`. This has their earlier names."""
+    else:
+        rules: QueueRules
     stats: QueueStats
+
+    @property
+    def settings(self) -> QueueSettings:
+        """The queue settings, with durations in seconds."""
+        return cast("QueueSettings", to_standard_names(self.rules))
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Queue:
         """Parse a queue response."""
         rules = cast("QueueRules", to_options(body["rules"]))
-        return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=body["stats"])
+        return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=_stats(body["stats"]))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +68,10 @@ class ListedQueue:
     name: str
     paused: bool
     stats: QueueStats
+
+
+def _stats(body: Mapping[str, Any]) -> QueueStats:
+    return cast("QueueStats", {**body, **to_standard_names(body)})
 
 
 class QueueOperations(BaseClient):
@@ -69,16 +85,18 @@ class QueueOperations(BaseClient):
     @Operation
     def stats(self, queue: str) -> Flow[QueueStats]:
         """Return a queue's task counts by state, and its cumulative counters."""
-        return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
+        return _stats((yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
 
     @Operation
     def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
         """List up to `limit` queues with this name prefix, sorted by name."""
         found = yield from self._paginate("/queues", {"prefix": prefix}, "queues", limit)
-        return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
+        return [
+            ListedQueue(name=one["queue"], paused=one["paused"], stats=_stats(one["stats"])) for one in found
+        ]
 
     @Operation
-    def set_queue(self, name: str, **rules: Unpack[QueueRules]) -> Flow[Queue]:
+    def set_queue(self, name: str, **settings: Unpack[QueueSettings]) -> Flow[Queue]:
         """Update the given queue settings and keep the others. 0 restores a default.
 
         `max_length` and `max_bytes` limit the queue's unfinished tasks. A create that would exceed them
@@ -86,7 +104,7 @@ class QueueOperations(BaseClient):
         """
         path = f"/queues/{quote(name, safe='')}"
         before = (yield from self._get(path))["rules"]
-        return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
+        return Queue.read((yield from self._put(path, {**before, **to_fields(settings)})))
 
     @Operation
     def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:

@@ -10,14 +10,17 @@ from urllib.parse import quote
 from taskstore import clock
 from taskstore.errors import ConflictError, LeaseLostError
 from taskstore.protocol.messages import RecordFields
+from taskstore.protocol.names import either
 from taskstore.protocol.wire import Seconds, deadline_after, encode, milliseconds, new_id, to_base64
-from taskstore.task import NewTask, Outcome, Task
+from taskstore.task import NewTask, Outcome, Task, option_names
 from taskstore.transport.coalescer import BatchKind
 
-from .base import WAIT_SECONDS_MAX, BaseClient, Operation
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation, naming_options
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from typing_extensions import Self
 
     from taskstore.transport.retry import Flow
 
@@ -107,13 +110,35 @@ class Add(NamedTuple):
     ttl: Seconds = 0
 
 
-class Acquire(NamedTuple):
-    """Acquire a lease on a record. With `drop`, the record is deleted when the lease ends."""
-
+class _AcquireTuple(NamedTuple):
     key: str
     holder: str = ""
     lease: Seconds = 0
     drop: bool = False
+    """Deprecated: use `ephemeral`."""
+
+
+class Acquire(_AcquireTuple):
+    """Acquire a lease on a record. With `ephemeral`, the record is deleted when the lease ends."""
+
+    __slots__ = ()
+
+    def __new__(
+        cls,
+        key: str,
+        holder: str = "",
+        lease: Seconds = 0,
+        drop: bool | None = None,  # noqa: FBT001
+        *,
+        ephemeral: bool | None = None,
+    ) -> Self:
+        """Accept both names of the flag."""
+        return super().__new__(cls, key, holder, lease, either(default=False, ephemeral=ephemeral, drop=drop))
+
+    @property
+    def ephemeral(self) -> bool:
+        """Whether the record is deleted when the lease ends."""
+        return self.drop
 
 
 class Create(NamedTuple):
@@ -198,7 +223,9 @@ class RecordOperations(BaseClient):
             "conditions": [_condition(condition) for condition in when],
             "effects": [_effect(effect) for effect in effects],
         }
-        response = yield from self._post_traced("/records:write", body, wait=wait, batch=BatchKind.WRITE)
+        request = self._post_traced("/records:write", body, wait=wait, batch=BatchKind.WRITE)
+        tasks = (effect.task for effect in effects if isinstance(effect, Create))
+        response = yield from naming_options(request, option_names(tasks))
         for seen in response, *response["found"]:
             self._revisions.observe(seen["revision"])
         found = [Record.read(record) for record in response["found"]]
@@ -264,12 +291,15 @@ class RecordOperations(BaseClient):
         holder: str = "",
         lease: Seconds = 0,
         wait: Seconds | None = 0,
-        drop: bool = False,
+        ephemeral: bool | None = None,
+        drop: bool | None = None,
     ) -> Flow[Lease]:
         """Acquire a lease on a record, which need not exist. `lock` also renews and releases it.
 
-        Raise `ConflictError` if the lease is not free within `wait`. None waits forever.
+        Raise `ConflictError` if the lease is not free within `wait`. None waits forever. With `ephemeral`,
+        the record is deleted when the lease ends. `drop` is its deprecated name.
         """
+        drop = either(default=False, ephemeral=ephemeral, drop=drop)
         return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
 
     def _acquire(

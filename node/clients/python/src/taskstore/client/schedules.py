@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
 from taskstore.errors import ScheduleNotFoundError
+from taskstore.protocol.names import to_standard_names
 from taskstore.protocol.tracing import without_trace
 from taskstore.protocol.wire import Seconds, decode, milliseconds, moment, new_id, to_options
 from taskstore.task import Created, NewTask, ScheduleOptions
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
+    from taskstore.protocol.names import DEPRECATED, Deprecated
     from taskstore.transport.retry import Flow
 
 
@@ -30,8 +32,11 @@ class Schedule:
     name: str
     queue: str
     payload: Any
-    options: ScheduleOptions
-    """Task options that differ from the defaults, with durations in seconds."""
+    if TYPE_CHECKING:
+        options: Deprecated[ScheduleOptions] = DEPRECATED
+        """Deprecated: use `task`. This has the earlier names of the options."""
+    else:
+        options: ScheduleOptions
     cron: str
     time_zone: str
     every: float
@@ -43,6 +48,11 @@ class Schedule:
     """The last tick that created a task, if any."""
     last_id: str
     """Id of the task that the last tick created."""
+
+    @property
+    def task(self) -> ScheduleOptions:
+        """Task options that differ from the defaults, with durations in seconds."""
+        return cast("ScheduleOptions", to_standard_names(self.options))
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Schedule:
@@ -116,9 +126,9 @@ class ScheduleOperations(BaseClient):
 
     def _set_paused(self, name: str, *, paused: bool) -> Flow[Schedule]:
         found = yield from self._get(_path(name))
-        body = {field: found[field] for field in ("queue", "cron", "time_zone", "every_ms")}
+        body = {key: found[key] for key in ("queue", "cron", "time_zone", "every_ms")}
         # A response has a JSON payload in two encodings, but a request allows only one.
-        task = {field: value for field, value in found["task"].items() if field != "json"}
+        task = {key: value for key, value in found["task"].items() if key != "json"}
         response = yield from self._put(_path(name), {**body, "task": task, "paused": paused})
         return Schedule.read(response)
 

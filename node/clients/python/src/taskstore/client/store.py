@@ -10,6 +10,7 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
+from taskstore.protocol.names import either
 from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.transport.async_connection import AsyncConnections
 from taskstore.transport.coalescer import Call
@@ -98,13 +99,16 @@ class _Client(
         wait: Seconds | None = None,
         lease: Seconds = LOCK_SECONDS,
         holder: str = "",
-        drop: bool = True,
+        ephemeral: bool | None = None,
+        drop: bool | None = None,
     ) -> L:
         """Return a lock for a `with` or `async with` block. The lock is a lease on the record `key`.
 
         Entering raises `ConflictError` if the lock is not free within `wait`; None waits forever. The record
-        is deleted on release, unless `drop=False` keeps its value for the next holder.
+        is deleted on unlock, unless `ephemeral=False` keeps its value for the next holder. `drop` is the
+        deprecated name of `ephemeral`.
         """
+        drop = either(default=True, ephemeral=ephemeral, drop=drop)
         options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
         return self._lock_class(self, key, milliseconds(lease) / 1_000, options)
 

@@ -19,13 +19,25 @@ from taskstore.errors import (
     TaskFailedError,
     TaskNotFoundError,
     error_for,
+    name_given_options,
 )
+from taskstore.protocol.names import either
 from taskstore.protocol.wire import Seconds, deadline_after, milliseconds, new_id, unix_ms
-from taskstore.task import Complete, Created, Failure, NewTask, Outcome, Release, Task, TaskOptions
+from taskstore.task import (
+    Complete,
+    Created,
+    Failure,
+    NewTask,
+    Outcome,
+    Release,
+    Task,
+    TaskOptions,
+    option_names,
+)
 from taskstore.transport.retry import Request
 from taskstore.v1 import ACT_IDS_MAX, CHECK_LEASES_LEASES_MAX
 
-from .base import WAIT_SECONDS_MAX, BaseClient, Operation
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation, naming_options
 from .batching import CreatePlan, batches
 
 if TYPE_CHECKING:
@@ -91,8 +103,9 @@ class TaskOperations(BaseClient):
         results: dict[int, Created | StoreError] = {}
 
         def send(items: list[int]) -> Flow[None]:
+            request = self._post_traced(path, {"tasks": [bodies[item] for item in items]})
             try:
-                response = yield from self._post_traced(path, {"tasks": [bodies[item] for item in items]})
+                response = yield from naming_options(request, option_names(new))
             except StoreFullError as error:
                 if error.reason != "QUEUE_FULL":
                     raise
@@ -124,6 +137,9 @@ class TaskOperations(BaseClient):
                 if "error" in result and result["error"]["reason"] != "WRONG_STATE":
                     results[item] = _item_error(result)
         ordered = [results[item] for item in range(len(new))]
+        for task, result in zip(new, ordered, strict=True):
+            if isinstance(result, StoreError):
+                name_given_options(result, task.option_names)
         if ordered and all(isinstance(result, StoreFullError) for result in ordered):
             raise FullBatchError(ordered)
         return _raise_on_errors(ordered)
@@ -144,20 +160,22 @@ class TaskOperations(BaseClient):
         self,
         queues: str | Sequence[str],
         *,
-        tasks_max: int = 1,
+        max_tasks: int | None = None,
         wait: Seconds = 0,
         lease: Seconds = 0,
         worker: str = "",
         claim_id: str = "",
+        tasks_max: int | None = None,
     ) -> Flow[list[Task]]:
         """Lease tasks from the first queue that has any. The result may be empty.
 
-        Long-poll for up to `wait`, at most a minute.
+        `max_tasks` defaults to 1, and `tasks_max` is its deprecated name. Long-poll for up to `wait`, at most
+        a minute.
         """
         body: dict[str, object] = {
             "queues": _as_list(queues),
             "claim_id": claim_id or new_id(),
-            "tasks_max": tasks_max,
+            "tasks_max": either(1, max_tasks=max_tasks, tasks_max=tasks_max),
             "lease_ms": milliseconds(lease),
             "worker": worker,
         }

@@ -7,6 +7,7 @@ import uuid
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
 from taskstore.errors import TaskFailedError
+from taskstore.protocol.names import with_defaults
 from taskstore.protocol.wire import content_type_of, decode, encode
 from taskstore.task import NewTask, Payload
 
@@ -176,7 +177,7 @@ class TypedQueue(Generic[Payload, Result]):
         return self.task(payload, **options)
 
     def _prepare(self, payload: Payload, options: TaskOptions) -> tuple[object, dict[str, Any]]:
-        merged: dict[str, Any] = {**self.defaults, **options}
+        merged = with_defaults(self.defaults, options)
         value = self._dump(payload) if self._dump else payload
         if self.parse:
             # Validate what the worker will get: JSON turns tuples into lists, and keys into strings.

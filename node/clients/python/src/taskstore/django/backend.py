@@ -17,6 +17,7 @@ from django.utils.module_loading import import_string
 
 from taskstore.client.store import PRODUCER_DEADLINE_SECONDS, Store
 from taskstore.errors import TaskNotFoundError
+from taskstore.protocol.names import with_defaults
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.transport.settings import SETTING_NAMES
 
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from taskstore.task import Task
 
 STORE_OPTIONS = SETTING_NAMES | {"deadline"}
-TASK_OPTIONS = frozenset({"attempts_max", "lease"})
+TASK_OPTIONS = frozenset({"max_attempts", "attempts_max", "lease"})
 PRIORITY_FLOORS = (100, 50, 10, 1, 0, -9, -24, -49, -99)
 """The lowest Django priority of each store level from 0 (highest) to 8. The default has a level to itself."""
 ID_BYTES_MAX = 128
@@ -42,8 +43,8 @@ STATUSES = {
 class Backend(BaseTaskBackend):
     """Stores Django tasks in TaskStore.
 
-    `OPTIONS` takes the arguments of `Store`, plus `attempts_max` and `lease` for all tasks. Without
-    `attempts_max`, a failed task is not retried.
+    `OPTIONS` takes the arguments of `Store`, plus `max_attempts` and `lease` for all tasks. Without
+    `max_attempts`, a failed task is not retried.
     """
 
     supports_defer = True
@@ -71,12 +72,11 @@ class Backend(BaseTaskBackend):
         """Create a task. It is not read back, so the `Create` permission is enough."""
         self.validate_task(task)
         payload = {**describe_task(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
-        options = {
-            "attempts_max": 1,
-            **{name: self.options[name] for name in TASK_OPTIONS & self.options.keys()},
-        }
+        options = with_defaults(
+            {"max_attempts": 1}, {name: self.options[name] for name in TASK_OPTIONS & self.options.keys()}
+        )
         if task.run_after is not None:
-            options["start"] = task.run_after
+            options["not_before"] = task.run_after
         enqueued = datetime.now(timezone.utc)
         created = self.store.create(
             to_queue_name(task.queue_name), payload, priority=_priority(task.priority), **options

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
     from typing_extensions import Self
 
+    from .names import DEPRECATED, Deprecated
+
 
 class ScheduleOptions(TypedDict, total=False):
     """Options for the tasks that a schedule creates. All are optional."""
@@ -26,113 +28,160 @@ class ScheduleOptions(TypedDict, total=False):
     """Priority: lower values are claimed first. At most 9."""
     lease: Seconds
     """Lease duration; 0 means the default of 30 s. 0, or 100 to 86,400,000 ms."""
+    max_attempts: int
+    """Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40,
+    over about 28 hours). At most 1,000."""
     attempts_max: int
-    """Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over
-    about 28 hours). At most 1,000."""
+    """Deprecated: use `max_attempts`."""
     unique_key: str
-    """Deduplication key: if a task with this key is already waiting in the queue, nothing is created and
-    the response has that task's id. At most 128 bytes, no control characters."""
+    """Deduplication key: if a task with this key is already waiting in the queue, nothing is created
+    and the response has that task's id. At most 128 bytes, no control characters."""
     unique_running: bool
     """Also deduplicate against a running task with the same unique key."""
     replace: bool
     """Cancel a waiting task with the same unique key, and create this one instead (debouncing)."""
     group: str
-    """Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit
-    their concurrency or keep each in FIFO order. At most 128 bytes, no control characters."""
+    """Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can
+    limit their concurrency or keep each in FIFO order. At most 128 bytes, no control characters."""
     labels: list[str]
-    """Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at most
-    128 bytes, no control characters."""
-    run_max: Seconds
+    """Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at
+    most 128 bytes, no control characters."""
+    timeout: Seconds
     """Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout."""
+    run_max: Seconds
+    """Deprecated: use `timeout`."""
 
 
 class TaskOptions(ScheduleOptions, total=False):
     """Options for a new task. All are optional. A time can also be given as seconds from now."""
 
     id: str
-    """Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new
-    UUIDv7."""
+    """Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a
+    new UUIDv7."""
+    delay: Seconds
+    """How long the task waits before it can run."""
+    not_before: datetime
+    """Time until which the task is delayed. An alternative to `delay`."""
     start: datetime | Seconds
-    """Time until which the task is delayed; unset means no delay."""
+    """Deprecated: use `delay` or `not_before`."""
     parent: str
-    """Dependency: the id of a task that waits until this task and its other children have finished. The
-    parent must already be pending, or come earlier in the same request."""
+    """Dependency: the id of a task that waits until this task and its other children have finished.
+    The parent must already be pending, or come earlier in the same request."""
+    expires: datetime | Seconds
+    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
+    means never."""
     start_by: datetime | Seconds
-    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
-    never."""
+    """Deprecated: use `expires`."""
     needs_success: bool
-    """Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
-    retried."""
+    """Run only if all children complete. Otherwise the task is cancelled, until the child that failed
+    is retried."""
     cleanup: bool
     """Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes
     needs_success."""
     waits_with: str
-    """Fan-out: the id of a parallel step of the same workflow, whose children this task also waits for.
-    That step must come earlier in the same transaction, and its children later."""
+    """Fan-out: the id of a parallel step of the same workflow, whose children this task also waits
+    for. That step must come earlier in the same transaction, and its children later."""
 
 
 class QueueRules(TypedDict, total=False):
     """Queue settings. 0 selects the default."""
 
+    max_attempts: int
+    """Maximum attempts before a task is dead-lettered, for new tasks that don't set their own.
+    Defaults to 40. At most 1,000."""
     attempts_max: int
-    """Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
-    40. At most 1,000."""
+    """Deprecated: use `max_attempts`."""
+    max_lease_expirations: int
+    """Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's
+    maximum attempts if that is higher. At most 1,000."""
     crashes_max: int
-    """Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
-    attempts if that is higher. At most 1,000."""
+    """Deprecated: use `max_lease_expirations`."""
+    backoff_initial: Seconds
+    """Initial backoff: the delay after the first failure, doubled after each further one. Defaults to
+    1 second. At most 3,650 days."""
     retry_first: Seconds
-    """Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
-    second. At most 3,650 days."""
-    retry_max: Seconds
+    """Deprecated: use `backoff_initial`."""
+    backoff_max: Seconds
     """Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days."""
-    running_max: int
+    retry_max: Seconds
+    """Deprecated: use `backoff_max`."""
+    max_concurrency: int
     """Concurrency limit: the maximum number of running tasks, across all workers."""
-    group_running_max: int
+    running_max: int
+    """Deprecated: use `max_concurrency`."""
+    max_group_concurrency: int
     """Concurrency limit per group: the maximum number of running tasks in each group."""
-    starts_max: int
+    group_running_max: int
+    """Deprecated: use `max_group_concurrency`."""
+    rate_limit: int
     """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
     1,000,000."""
-    starts_per: Seconds
+    starts_max: int
+    """Deprecated: use `rate_limit`."""
+    rate_period: Seconds
     """Rate limit period. Defaults to 1 second. At most 1 day."""
+    starts_per: Seconds
+    """Deprecated: use `rate_period`."""
+    retention: Seconds
+    """Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes
+    them sooner. At most 90 days."""
     keep: Seconds
-    """Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
-    sooner. At most 90 days."""
-    keep_tasks: int
+    """Deprecated: use `retention`."""
+    retention_count: int
     """Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
     maximum. At most 1,000,000."""
+    keep_tasks: int
+    """Deprecated: use `retention_count`."""
     ordered: bool
-    """FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
-    until it finishes. Can be changed only while the queue has no unfinished tasks."""
+    """FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its
+    group until it finishes. Can be changed only while the queue has no unfinished tasks."""
     max_length: int
-    """Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
-    would exceed it is rejected with QUEUE_FULL; retries and redrives never are."""
+    """Queue length limit: the maximum number of unfinished tasks, including running ones. A create
+    that would exceed it is rejected with QUEUE_FULL; retries and redrives never are."""
     max_bytes: int
-    """Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
-    it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does."""
+    """Queue size limit: the maximum total payload size of the unfinished tasks. A create that would
+    exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does."""
+    group_rate_limit: int
+    """Rate limit per group: the maximum number of attempts that each group starts per period, in a
+    sliding window. At most 1,000,000."""
     group_starts_max: int
-    """Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
-    window. At most 1,000,000."""
-    group_starts_per: Seconds
+    """Deprecated: use `group_rate_limit`."""
+    group_rate_period: Seconds
     """Period of the rate limit per group. Defaults to 1 second. At most 1 day."""
+    group_starts_per: Seconds
+    """Deprecated: use `group_rate_period`."""
     keep_payloads: bool
-    """Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
-    They take only spare storage, and are the first history to be evicted."""
+    """Keep the payloads of tasks that complete from now on, so that they can be searched and run
+    again. They take only spare storage, and are the first history to be evicted."""
 
 
 class GroupLimits(TypedDict, total=False):
     """The limits of one group. 0 selects the queue's setting."""
 
-    running_max: int
+    max_concurrency: int
     """Concurrency limit: the maximum number of running tasks. A FIFO group always runs one."""
-    starts_max: int
+    running_max: int
+    """Deprecated: use `max_concurrency`."""
+    rate_limit: int
     """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
     1,000,000."""
-    starts_per: Seconds
-    """Rate limit period. Requires starts_max. Defaults to the queue's period per group, or else to 1
+    starts_max: int
+    """Deprecated: use `rate_limit`."""
+    rate_period: Seconds
+    """Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
     second. At most 1 day."""
+    starts_per: Seconds
+    """Deprecated: use `rate_period`."""
 
 
-class QueueStats(TypedDict):
+class _AddedStats(TypedDict, total=False):
+    """Keys that are always returned, but that a literal may omit."""
+
+    lease_expirations_total: int
+    """Lease expirations."""
+
+
+class QueueStats(_AddedStats):
     """A queue's task counts by state, and its totals since it was created."""
 
     scheduled: int
@@ -149,7 +198,7 @@ class QueueStats(TypedDict):
     failed_total: int
     """Failed attempts."""
     abandoned_total: int
-    """Lease expirations."""
+    """Deprecated: use `lease_expirations_total`."""
     discarded_total: int
     payload_bytes: int
     oldest_available_ms: int
@@ -175,14 +224,24 @@ class TaskFields:
     """Time until which the task is delayed."""
     lease: float = 0.0
     """Lease duration."""
-    attempts_max: int = 0
-    """Maximum attempts before the task is dead-lettered."""
+    if TYPE_CHECKING:
+        max_attempts: int = 0
+        """Maximum attempts before the task is dead-lettered."""
+        attempts_max: Deprecated[int] = DEPRECATED
+        """Deprecated: use `max_attempts`."""
+    else:
+        attempts_max: int = 0
     state: str = ""
     """Current state. DISCARDED is the dead-letter state."""
     attempts: int = 0
     """Number of failed attempts, plus the one that is running or has succeeded."""
-    abandonments: int = 0
-    """Number of lease expirations."""
+    if TYPE_CHECKING:
+        lease_expirations: int = 0
+        """Number of lease expirations."""
+        abandonments: Deprecated[int] = DEPRECATED
+        """Deprecated: use `lease_expirations`."""
+    else:
+        abandonments: int = 0
     created: datetime | None = None
     """Time at which the task was created."""
     finished: datetime | None = None
@@ -207,18 +266,28 @@ class TaskFields:
     waits_until: datetime | None = None
     """Time before which the task cannot run, if known."""
     errors: list[FailedAttempt] = field(default_factory=list)
-    """The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store
-    has very many failed tasks, the oldest lose this history."""
+    """The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a
+    store has very many failed tasks, the oldest lose this history."""
     worker: str = ""
     """Name of the worker that holds the lease. Empty unless the task is running."""
     progress: str = ""
     """Last reported progress. The next attempt receives it, and can resume from there."""
     labels: list[str] = field(default_factory=list)
-    run_max: float = 0.0
-    """Timeout of each attempt; 0 means no timeout."""
-    start_by: datetime | None = None
-    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
-    never."""
+    if TYPE_CHECKING:
+        timeout: float = 0.0
+        """Timeout of each attempt; 0 means no timeout."""
+        run_max: Deprecated[float] = DEPRECATED
+        """Deprecated: use `timeout`."""
+    else:
+        run_max: float = 0.0
+    if TYPE_CHECKING:
+        expires: datetime | None = None
+        """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
+        means never."""
+        start_by: Deprecated[datetime | None] = DEPRECATED
+        """Deprecated: use `expires`."""
+    else:
+        start_by: datetime | None = None
     needs_success: bool = False
     """Whether the task runs only if all its children complete."""
     started: datetime | None = None
@@ -226,15 +295,15 @@ class TaskFields:
     last_worker: str = ""
     """Name of the worker of the latest attempt, once that has ended."""
     namespace_full: bool = False
-    """Whether the task waits because its namespace has no space for another lease, until a running task
-    ends."""
+    """Whether the task waits because its namespace has no space for another lease, until a running
+    task ends."""
     cleanup: bool = False
     """Whether the task is a cleanup step, which passes the failure of a child on to its parent."""
     waits_with: str = ""
     """Id of the parallel step whose children this task shares."""
     step: bool = False
-    """Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part of a
-    fan-out."""
+    """Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part
+    of a fan-out."""
     unhandled: float | None = None
     """How long the task has been delayed because workers had no handler for its kind. A store that
     supports `unhandled` releases sets it on every claimed task."""
@@ -301,7 +370,8 @@ class RecordFields:
     revision: int = 0
     """Increases with every change to the record, except a lease extension."""
     expires: datetime | None = None
-    """Time at which the record expires; unset means never. A leased record is kept until its lease ends."""
+    """Time at which the record expires; unset means never. A leased record is kept until its lease
+    ends."""
     holder: str = ""
     """Name of the lease holder, for display only."""
     lease_token: int = 0

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from taskstore import clock, v1
-from taskstore.errors import StoreError
+from taskstore.errors import StoreError, error_for
 
 from .queue_names import NAME_MAX, to_queue_name
 from .tracing import TRACE_FIELDS
@@ -36,7 +36,7 @@ NUMBERS_MAX = {
 
 def invalid(field: str, bound: str, reason: str = "INVALID_FIELD") -> StoreError:
     """Return an error in the store's form."""
-    return StoreError(reason, f"{field} {bound}", {"field": field, "bound": bound})
+    return error_for(reason, f"{field} {bound}", {"field": field, "bound": bound})
 
 
 def check_task(queue: str, body: Mapping[str, Any], payload_bytes: int) -> None:
@@ -64,8 +64,10 @@ def _check_field(field: str, value: object) -> None:
     if field in TEXT_BYTES_MAX:
         _check_text(field, value, TEXT_BYTES_MAX[field])
     elif field in NUMBERS_MAX:
-        if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= NUMBERS_MAX[field]:
-            raise invalid(field, f"must be an integer from 0 to {NUMBERS_MAX[field]}")
+        if isinstance(value, bool) or not isinstance(value, int):
+            raise invalid(field, "must be an integer")
+        if not 0 <= value <= NUMBERS_MAX[field]:
+            raise invalid(field, f"must be 0 to {NUMBERS_MAX[field]}, got {value}")
         if field == "lease_ms" and 0 < value < LEASE_MS_MIN:
             raise invalid(field, f"must be 0 or at least {LEASE_MS_MIN}")
     elif field == "labels":

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from taskstore import clock
 from taskstore.v1 import LENGTHS, STARTS
 
+from .names import to_earlier_names
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -109,8 +111,8 @@ def milliseconds(length: Seconds) -> int:
 
 def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Convert keyword options to request fields."""
-    fields = dict(options)
-    for name in options:
+    fields = to_earlier_names(options)
+    for name in list(fields):
         if name in LENGTHS:
             fields[LENGTHS[name]] = milliseconds(fields.pop(name))
         elif name in STARTS:
@@ -119,7 +121,7 @@ def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert response fields to keyword options, with durations in seconds."""
+    """Convert response fields to keyword options, with their earlier names and with durations in seconds."""
     options = dict(fields)
     for name, field in LENGTHS.items():
         if field in fields:

@@ -178,7 +178,7 @@ class Engine:
                 self._store.claim,
                 self._weights.order(),
                 claim_id=claim_id,
-                tasks_max=capacity,
+                max_tasks=capacity,
                 lease=self._options.lease,
                 worker=self._options.name,
             )
@@ -195,8 +195,8 @@ class Engine:
             claim_id, self._open_claim = new_id(), None
             self._has_connected, self._waiting_since = True, math.inf
             for task in tasks:
-                if task.run_max:
-                    set_deadline(task, clock.monotonic() + task.run_max)
+                if task.timeout:
+                    set_deadline(task, clock.monotonic() + task.timeout)
             self._weights.record(task.queue for task in tasks)
             lease = min((task.lease for task in tasks), default=0)
             self._buffer.add([(task, first_sent, sent) for task in tasks], capacity, sent, lease)
@@ -351,8 +351,8 @@ class Engine:
     async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:
         """Keep the slot while a cancelled handler still runs. Abandon one that outlives its timeout."""
         task = work.task
-        left = max(work.started + task.run_max - clock.monotonic(), 0) + CLEANUP_SECONDS
-        if await _wait_any(ended, self._grace_expired, seconds=left if task.run_max else None):
+        left = max(work.started + task.timeout - clock.monotonic(), 0) + CLEANUP_SECONDS
+        if await _wait_any(ended, self._grace_expired, seconds=left if task.timeout else None):
             return
         log.error("task %s: its handler is still running after its timeout", task.id)
         while not work.run.abandon():

@@ -23,7 +23,7 @@ def log_failure(task: Task, error: BaseException) -> None:
 
 def timeout_error(task: Task) -> TimeoutError:
     """Return the error of an attempt whose handler had no outcome in time."""
-    return TimeoutError(f"the attempt timed out after {task.run_max:g} s")
+    return TimeoutError(f"the attempt timed out after {task.timeout:g} s")
 
 
 def describe(error: BaseException) -> str:

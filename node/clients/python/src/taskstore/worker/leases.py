@@ -30,7 +30,7 @@ TIMEOUT_MARGIN_SECONDS_MAX = 1.0
 
 def set_deadline(task: Task, end: float) -> None:
     """Time the handler out before the store ends the attempt at `end`, so that its outcome still counts."""
-    task.deadline = min(task.deadline, end - min(task.run_max / 10, TIMEOUT_MARGIN_SECONDS_MAX))
+    task.deadline = min(task.deadline, end - min(task.timeout / 10, TIMEOUT_MARGIN_SECONDS_MAX))
 
 
 @dataclass(eq=False)
@@ -129,7 +129,7 @@ class LeaseKeeper:
             granted = await self._extends.add(replace(task, progress=""))
         if has_progress:
             lease.progress, lease.reported = request.progress, now
-        if task.run_max and granted < task.lease and now + granted < task.deadline:
+        if task.timeout and granted < task.lease and now + granted < task.deadline:
             # The attempt ends sooner than expected, because the claim's response was late.
             set_deadline(task, now + granted)
         task.lease = granted
