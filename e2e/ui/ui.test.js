@@ -2,7 +2,7 @@
 // screenshot of every view there.
 
 const assert = require("node:assert/strict");
-const { spawn } = require("node:child_process");
+const { execFileSync, spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs/promises");
 const { createServer } = require("node:http");
@@ -126,9 +126,10 @@ const button = (name) => page.getByRole("button", { name, exact: true });
 const errorBanner = (hasText) => page.getByRole("alert").filter({ hasText });
 const detail = (term) => page.locator(`dt:text-is("${term}") + dd`);
 const notice = (hasText) => page.getByRole("status").filter({ hasText });
-const failureGroup = (hasText) => page.locator("#failures li").filter({ hasText });
+const failureCause = (hasText) => page.locator("#failures li").filter({ hasText });
 const field = (label) => page.getByLabel(label, { exact: true });
 const groupRow = (name) => page.locator("#groups tr").filter({ has: link(name) });
+const focused = (locator) => visible(locator.and(page.locator(":focus")));
 const stateOf = async (namespace, id) => (await get(`${namespace}/tasks/${id}`)).state;
 
 // Returns the graph as text, such as "a > [b | c] > d".
@@ -312,11 +313,11 @@ test("a queue shows its settings and how much of its limits it uses", async () =
   const expected = {
     "Max length": "128 of 150 (85%)",
     "Max bytes": "Unlimited",
-    "Concurrency limit": "8",
+    "Max concurrency": "8",
     "Rate limit": "600 per 1 min 30 s",
-    "Initial backoff": "500 ms",
+    "Backoff initial": "500 ms",
     "Max attempts": "Default (40)",
-    "FIFO groups": "Off",
+    Ordered: "Off",
   };
   for (const [term, value] of Object.entries(expected)) assert.equal(await detail(term).textContent(), value, term);
   await put("shop/queues/uploads", { max_bytes: 2_048 });
@@ -326,6 +327,32 @@ test("a queue shows its settings and how much of its limits it uses", async () =
   await visible(row("shop/uploads Full"));
   await link("shop/uploads").click();
   assert.equal(await detail("Max bytes").textContent(), "2 KiB of 2 KiB (100%)");
+});
+
+test("a queue's settings have the names of the CLI's flags", async () => {
+  const help = execFileSync(process.env.TASKSTORE, ["queue", "set", "--help"], { encoding: "utf8" });
+  const flags = help.match(/(?<=^ +--)[a-z-]+/gm);
+  await open("#/queues/shop/mail");
+  await visible(detail("Max length"));
+  const labels = await page.locator("section[data-key=Settings] dt").allTextContents();
+  assert.deepEqual(
+    labels.filter((label) => !flags.includes(label.toLowerCase().replaceAll(" ", "-"))),
+    [],
+  );
+});
+
+test("rejected input is named by its label, not by the API's field", async () => {
+  await open("#/queues/shop/orders");
+  await button("Create task").click();
+  await field("Content type").fill("x".repeat(129));
+  await button("Create the task").click();
+  await visible(errorBanner(/^Content type must be at most 128 bytes/));
+  await button("Go back").click();
+  await field("Payload contains").fill("x".repeat(257));
+  await button("Apply").click();
+  await visible(errorBanner(/^Payload contains must be at most 256 bytes/));
+  await open("#/queues/shop/orders?fingerprint=x");
+  await visible(errorBanner(/^Cause must be/));
 });
 
 test("workers are listed with their running tasks", async () => {
@@ -410,13 +437,13 @@ test("user data in tasks stays text", async () => {
   await open("#/queues/shop/orders");
   await visible(page.getByRole("cell", { name: MARKUP }).first());
   await assertNoInjection();
-  await failureGroup(MARKUP).getByRole("link", { name: MARKUP }).click();
+  await failureCause(MARKUP).getByRole("link", { name: MARKUP }).click();
   assert.equal(await field("Example error").textContent(), MARKUP);
   await field("Error contains").fill(MARKUP);
   await button("Apply").click();
   await page.reload();
-  await button("Delete group").click();
-  assert.equal(await detail("Failure group").textContent(), MARKUP);
+  await button("Delete these").click();
+  assert.equal(await detail("Cause").textContent(), MARKUP);
   assert.equal(await detail("Error contains").textContent(), MARKUP);
   await assertNoInjection();
   await open("#/tasks/shop/bad");
@@ -491,7 +518,7 @@ test("a workflow with 10,000 children is drawn, leads to its failed step, and is
   assert.deepEqual((await get("flows/queues/parts/tasks")).tasks, []);
 });
 
-test("one filter in the URL selects the list, the failure groups and the bulk action", async () => {
+test("one filter in the URL selects the list, the failure causes and the bulk action", async () => {
   const queue = "shop/queues/filtered";
   const fail = async (id, { error = "Gateway & 50% down?", ...task } = {}) => {
     await post(`${queue}/tasks`, { id, kind: "sms", group: "ada", labels: ["a=1", "b"], ...task });
@@ -524,7 +551,7 @@ test("one filter in the URL selects the list, the failure groups and the bulk ac
   await listShows("wanted");
   assert.equal(await row("Failed").locator("time").getAttribute("datetime"), since);
   await visible(page.getByText("1 matching task,"));
-  await visible(failureGroup("1 × Gateway"));
+  await visible(failureCause("1 × Gateway"));
   await checkAppearance("filter");
   await button("Delete matching").click();
   await visible(page.getByText("This includes 1 unfinished task."));
@@ -533,7 +560,7 @@ test("one filter in the URL selects the list, the failure groups and the bulk ac
   await link("Clear filter").click();
   await visible(link("Retrying 6"));
   assert.equal(await field("Kind").inputValue(), "");
-  await failureGroup("Bad number").getByRole("button", { name: "Cancel group" }).click();
+  await failureCause("Bad number").getByRole("button", { name: "Cancel these" }).click();
   await button("Cancel 1 task").click();
   await visible(row("other-error Cancelled"));
   await button("Retry all").click();
@@ -582,10 +609,10 @@ test("a slow scan delays nothing else, and is polled less often", async () => {
   await listShows("bad");
   await page.clock.fastForward(6_000);
   await scans[0].continue();
-  await visible(failureGroup(MARKUP));
+  await visible(failureCause(MARKUP));
   await page.clock.fastForward(20_000);
   // A poll that was due would have been sent before this count.
-  await button("Retry group").click();
+  await button("Retry these").click();
   await visible(button("Retry 1 task"));
   assert.equal(scans.length, 1);
   await Promise.all([page.waitForRequest("**/tasks:failures"), page.clock.fastForward(40_000)]);
@@ -795,10 +822,10 @@ test("the overview sorts its queues, and draws a day with run times", async () =
   await checkAppearance("day");
 });
 
-test("a group from last week stands out", async () => {
+test("a cause from last week stands out", async () => {
   await page.clock.setFixedTime(Date.now() + 7.5 * 24 * HOUR_MS);
   await open("#/queues/shop/mail");
-  await visible(failureGroup("The mailbox is full.").getByText("Last failed 7 d ago"));
+  await visible(failureCause("The mailbox is full.").getByText("Last failed 7 d ago"));
 });
 
 test("an action takes only the tasks that its preview counted", async () => {
@@ -806,7 +833,7 @@ test("an action takes only the tasks that its preview counted", async () => {
   await createTasks(queue, 2, (index) => ({ id: `late-${index}` }));
   await settle(queue, "fail", { error: "down", discard: true });
   await open("#/queues/shop/late");
-  await button("Retry group").click();
+  await button("Retry these").click();
   await visible(button("Retry 1 task"));
   await settle(queue, "fail", { error: "down", discard: true });
   await button("Retry 1 task").click();
@@ -949,6 +976,40 @@ test("a step's page cancels only that step, says that the others go on, and lead
   await statusIs("Running");
   await link("quiet-charge").click();
   await visible(page.getByText("A step of workflow quiet-notify Running"));
+});
+
+test("deleting a step, or cancelling it from its queue, first says that the others go on", async () => {
+  await createWorkflow("steps", "partial", ORDER);
+  const warns = async (label) => {
+    await button(label).click();
+    await visible(page.getByRole("dialog").getByText("Earlier, parallel and cleanup steps go on."));
+    await screenshot(`steps-go-on-${label.replace(" ", "-")}`);
+    await button("Go back").click();
+  };
+  await open("#/tasks/steps/partial-notify");
+  await warns("Delete");
+  await link("steps/partial-notify").click();
+  await warns("Cancel all");
+  await field("Select all shown").check();
+  await warns("Cancel selected");
+});
+
+test("a stopped step is called stopped in its workflow, in its queue and on its page", async () => {
+  const parts = Array.from({ length: 11 }, (_, index) => [
+    `part${index}`,
+    { kind: "part", queue: "parts", parent: "merge", waits_with: index ? "part0" : undefined },
+  ]);
+  await createWorkflow("stops", "map", [["merge"], ...parts, ["fetch", { parent: "part0" }]]);
+  await post("stops/tasks/map-part3:cancel");
+  await settle("stops/queues/map-fetch", "fail", { discard: true });
+  await open("#/workflow/stops/map-merge");
+  await visible(button("Cancelled 1"));
+  await button("Stopped 10").click();
+  await link("map-part0").click();
+  await statusIs("Stopped");
+  await link("stops/parts").click();
+  await visible(row("map-part0 Stopped"));
+  await visible(row("map-part3 Cancelled"));
 });
 
 test("a pending cleanup step cannot be run ahead of its workflow, but a plain parent can", async () => {
@@ -1142,7 +1203,7 @@ test("a queue lists its largest groups and why each waits, and then the overridd
   const idle = [1, 2, 3, 4, 5].map((number) => `idle-${number}`);
   for (const group of idle) await post(`${queue}/groups:pause`, { group });
   await open("#/queues/tenants/hooks");
-  await visible(row(/^acme 30 29 1 Rate limit until .* Concurrency 5 · Rate 1 per 1 h/));
+  await visible(row(/^acme 30 29 1 Rate limit until .* Max concurrency 5 · Rate limit 1 per 1 h/));
   await visible(row(`${MARKUP} 20 19 1 Group concurrency limit`));
   await visible(page.getByText("The 5 largest of 6 groups"));
   await button("Show more groups").click();
@@ -1185,17 +1246,92 @@ test("a group is paused, resumed and given its own limits, and its tasks explain
     await button("Set the limits").click();
   };
   await button("Set limits").click();
-  await setLimits({ "Concurrency limit": "0" });
-  await visible(errorBanner("Concurrency limit must be a whole number above 0."));
-  await setLimits({ "Concurrency limit": "3", "Rate limit": "1200", "Rate period": "2d" });
+  await setLimits({ "Max concurrency": "0" });
+  await visible(errorBanner("Max concurrency must be a whole number above 0."));
+  await setLimits({ "Max concurrency": "3", "Rate limit": "1200", "Rate period": "2d" });
   await visible(errorBanner(/^Rate period must be .* 1 d, got 2 d/));
   await checkAppearance("group-limits");
   await setLimits({ "Rate period": "90s" });
-  await visible(row("Concurrency 3 · Rate 1,200 per 1 min 30 s"));
+  await visible(row("Max concurrency 3 · Rate limit 1,200 per 1 min 30 s"));
   await button("Set limits").click();
-  await setLimits({ "Concurrency limit": "" });
-  await row("Concurrency 3").waitFor({ state: "detached" });
+  await setLimits({ "Max concurrency": "" });
+  await row("Max concurrency 3").waitFor({ state: "detached" });
   assert.deepEqual((await stored()).limits, { running_max: 0, starts_max: 1_200, starts_per_ms: 90_000 });
+});
+
+test("on a queue's page, only a tenant is called a group", async () => {
+  await createTasks("words/queues/hooks", 6, () => ({ group: "acme" }));
+  const errors = ["timeout", "no such host", "status 404", "status 503", "KeyError: 'url'", "the disk is full"];
+  await work("words", "hooks", 6, (index) => ["fail", { error: errors[index], retry_after_ms: HOUR_MS }]);
+  await open("#/queues/words/hooks");
+  const failures = page.locator("section[data-key=Failures]");
+  await visible(failureCause("×").first());
+  assert.doesNotMatch(await failures.textContent(), /group/i);
+  await button("Show all 6 causes").click();
+  await link("timeout").click();
+  await visible(failures.getByText("Filtered to one cause."));
+  await button("Delete these").click();
+  assert.doesNotMatch(await page.getByRole("dialog").textContent(), /group/i);
+});
+
+test("the overview shows paused and rate-limited groups, and no age if they have all available tasks", async () => {
+  const [hooks, crowd] = ["held/queues/hooks", "held/queues/crowd"];
+  await put(hooks, { group_starts_max: 1, group_starts_per_ms: HOUR_MS });
+  await createTasks(hooks, 372, (index) => ({ group: ["acme", "globex", "initech"][index % 3] }));
+  await post(`${hooks}/groups:pause`, { group: "acme" });
+  await work("held", "hooks", 2, () => ["complete"]);
+  // The paused group is not among the 100 largest.
+  await createTasks(crowd, 201, (index) => ({ group: `tenant-${Math.floor(index / 2)}` }));
+  await post(`${crowd}/groups:pause`, { group: "tenant-100" });
+  await open("#/?prefix=held/");
+  await visible(row("held/hooks 1 group paused 2 groups rate-limited 370"));
+  await visible(row("held/crowd No worker 1+ groups paused 201"));
+  assert.equal(await queueValue("held/hooks", "Oldest"), "Blocked");
+  await checkAppearance("held-groups");
+  await post(`${crowd}/groups:resume`, { group: "tenant-100" });
+  await pollNow();
+  await visible(row("held/crowd No worker 201"));
+  await link("held/hooks").click();
+  await visible(page.getByText("All available tasks are in groups that are paused, rate-limited or blocked."));
+});
+
+test("a dialog focuses its first field, Enter there confirms, and the focus returns to the button", async () => {
+  await createTasks("keys/queues/calls", 1, () => ({ group: "acme" }));
+  await open("#/queues/keys/calls");
+  await button("Pause group").focus();
+  await page.keyboard.down("Enter");
+  await focused(field("Duration"));
+  // A key that is held down repeats.
+  await page.keyboard.down("Enter");
+  await page.keyboard.up("Enter");
+  await page.keyboard.type("9999d\n");
+  await visible(errorBanner("Duration must be 0 to 3,650 d"));
+  await button("Pause the group").press("Enter");
+  await focused(button("Pause the group"));
+  await field("Duration").fill("10m");
+  await page.keyboard.press("Enter");
+  await visible(groupRow("acme").getByText(/until \d/));
+  await focused(button("Resume group"));
+  await page.keyboard.press("Enter");
+  await focused(button("Go back"));
+  await page.keyboard.press("Escape");
+  await focused(button("Resume group"));
+});
+
+test("the focus stays on a button that toggles, and moves to a heading if its button is gone", async () => {
+  await createTasks("keys/queues/mail", 1);
+  await put("keys/schedules/daily", { queue: "mail", every_ms: 24 * HOUR_MS, task: {} });
+  await open("#/schedules/keys");
+  await button("Pause").press("Enter");
+  await focused(button("Resume"));
+  await open("#/queues/keys/mail");
+  await button("Show last 24 hours").press("Enter");
+  await focused(button("Show last 10 minutes"));
+  await button("Pause").press("Enter");
+  await focused(button("Resume"));
+  await button("Cancel all").press("Enter");
+  await button("Cancel 1 task").press("Enter");
+  await focused(page.getByRole("heading", { name: "Tasks", exact: true }));
 });
 
 test("a task says that it waits for a worker that handles its kind", async () => {
@@ -1220,33 +1356,33 @@ test("a task with a long payload and a long error takes two lines of the list", 
   await checkAppearance("errors");
 });
 
-test("after a bad deploy, three causes in three languages are three groups, and no old task is retried", async () => {
+test("after a bad deploy, three bugs in three languages are three causes, and no old task is retried", async () => {
   const { bounced, broken } = await seedIncident("prod");
   await open();
   const retrying = (await queueCell("prod/mail", "Retrying")).getByRole("link");
   await screenshot("incident-1-overview");
 
   await retrying.click();
-  await visible(failureGroup("status code 400"));
+  await visible(failureCause("status code 400"));
   const expected = [
     /^1,700 × requests\.exceptions\.ConnectionError: .*\[Errno 111\] Connection refused/,
     /^1,400 × render the mail of \*: .*can't evaluate field Locale/,
     /^900 × AxiosError: Request failed with status code 401/,
     /^300 × AxiosError: Request failed with status code 400/,
   ];
-  const groups = await page.locator("#failures h3").allTextContents();
-  assert.equal(groups.length, expected.length, groups.join("\n"));
-  expected.forEach((pattern, index) => assert.match(groups[index], pattern));
+  const causes = await page.locator("#failures h3").allTextContents();
+  assert.equal(causes.length, expected.length, causes.join("\n"));
+  expected.forEach((pattern, index) => assert.match(causes[index], pattern));
   assert.deepEqual(await page.locator("h2").allTextContents(), ["Failures", "Tasks", "Settings"]);
   if (process.env.SCREENSHOTS) await checkAppearance("incident-2-failures");
 
   for (const count of ["1,700", "1,400", "900"]) {
-    await failureGroup(`${count} ×`).getByRole("button", { name: "Retry group" }).click();
+    await failureCause(`${count} ×`).getByRole("button", { name: "Retry these" }).click();
     await visible(button(`Retry ${count} tasks`));
     if (count === "1,700") await checkAppearance("incident-3-confirm");
     await button(`Retry ${count} tasks`).click();
     await visible(notice(`Retried ${count} tasks.`));
-    await failureGroup(`${count} ×`).waitFor({ state: "detached" });
+    await failureCause(`${count} ×`).waitFor({ state: "detached" });
   }
   await visible(link("Available 4,000"));
   await screenshot("incident-4-retried");

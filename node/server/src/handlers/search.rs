@@ -203,7 +203,7 @@ fn parse(
     at.filter_time_ms("finished_before_ms", filter.finished_before_ms)?;
     let fingerprint = Fingerprint::parse(&filter.fingerprint);
     if fingerprint.is_none() && !filter.fingerprint.is_empty() {
-        let constraint = "must be that of a failure group, which starts with 12 hexadecimal digits";
+        let constraint = "must be that of a failure cause, which starts with 12 hexadecimal digits";
         return Err(at.invalid("fingerprint", constraint).into());
     }
     let criteria = Criteria {

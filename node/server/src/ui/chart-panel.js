@@ -3,7 +3,7 @@
 /** @import { Content, ListedQueue, Query, Sample } from "./types.js" */
 import { getPage } from "./api.js";
 import { dayCharts, recentCharts } from "./charts.js";
-import { button, footnote } from "./components.js";
+import { footnote, toggleButton } from "./components.js";
 import { h } from "./dom.js";
 import { MINUTE_MS } from "./format.js";
 import { wholeHistory } from "./history.js";
@@ -41,7 +41,7 @@ export function chartPanel() {
         "div",
         { class: "toolbar" },
         footnote(showsDay && "The history begins when the current leader's process started."),
-        button(showsDay ? "Show last 10 minutes" : "Show last 24 hours", toggle),
+        toggleButton(showsDay ? "Show last 10 minutes" : "Show last 24 hours", toggle),
       ),
     );
 

@@ -1,11 +1,11 @@
 // The elements that views are built from.
 
-/** @import { Attributes, Column, Content, Handler, QueueId, State } from "./types.js" */
+/** @import { Attributes, Column, Content, Handler, QueueId, Task } from "./types.js" */
 import { h } from "./dom.js";
 import { MINUTE_MS, age, decodeText, indentJson, number, plural, queueName } from "./format.js";
 import { action } from "./messages.js";
-import { STATES } from "./states.js";
 import { viewUrl } from "./urls.js";
+import { shownState } from "./workflow/steps.js";
 
 // Longer values are truncated to keep the browser responsive, and offered as a download.
 const TEXT_MAX = 50_000;
@@ -31,11 +31,12 @@ export const muted = (...text) => h("span", { class: "muted" }, text);
 /** @type {(text: string, tone: string) => Content} */
 export const badge = (text, tone) => [" ", h("span", { class: `badge ${tone}` }, text)];
 
-/** @type {(state: State) => Content} */
-export const stateBadge = (state) => badge(...(STATES[state] ?? [state, "neutral"]));
+/** @type {(task: Task) => Content} */
+export const stateBadge = (task) => badge(...shownState(task));
 
 /** @type {(title: string, ...content: Content[]) => Content} */
-export const section = (title, ...content) => h("section", { "data-key": title }, h("h2", {}, title), content);
+export const section = (title, ...content) =>
+  h("section", { "data-key": title }, h("h2", { tabindex: "-1" }, title), content);
 
 /** @type {(...content: Content[]) => Content} */
 export const breadcrumb = (...content) => h("p", { class: "breadcrumb" }, content);
@@ -62,6 +63,13 @@ export const timestampWithAge = (ms) => [
 export function button(label, run, style) {
   return h("button", { type: "button", class: style, "data-key": label, onclick: action(run) }, label);
 }
+
+/**
+ * A button whose label changes, such as from Pause to Resume. It keeps the focus when it does.
+ * @type {(label: string, run: Handler) => Content}
+ */
+export const toggleButton = (label, run) =>
+  h("button", { type: "button", "data-key": "toggle", onclick: action(run) }, label);
 
 /** @type {(title: string, badges?: Content, ...controls: Content[]) => Content} */
 export function heading(title, badges, ...controls) {

@@ -1,7 +1,8 @@
 // Asks for confirmation in a modal dialog.
 
 /** @import { Content } from "./types.js" */
-import { h } from "./dom.js";
+import { h, saveFocus } from "./dom.js";
+import { errorText } from "./labels.js";
 
 /**
  * Resolves to whether the user confirmed. Leaving the view declines.
@@ -13,37 +14,37 @@ export async function askToConfirm(label, style, content, signal, submit) {
   // A double click must not ask twice.
   if (signal.aborted || document.querySelector("dialog")) return false;
   const failure = h("p", { class: "danger", role: "alert" });
+  // Disabling the button instead would take its focus.
+  let isSubmitting = false;
   /** @type {(event: Event) => Promise<void>} */
-  async function onclick(event) {
-    if (!submit) return;
+  async function onsubmit(event) {
     event.preventDefault();
-    const target = /** @type {HTMLButtonElement} */ (event.target);
-    target.disabled = true;
+    if (isSubmitting) return;
+    isSubmitting = true;
     try {
-      await submit();
+      await submit?.();
       dialog.close("yes");
     } catch (error) {
-      failure.textContent = error instanceof Error ? error.message : String(error);
-      target.disabled = false;
+      failure.textContent = errorText(/** @type {Error} */ (error));
+      isSubmitting = false;
     }
   }
+  // The dialog focuses its first field, or else Go back. Enter in a field confirms.
   const buttons = [
-    h("button", { autofocus: "autofocus" }, "Go back"),
-    h("button", { class: style, value: "yes", onclick }, label),
+    h("button", { type: "button", onclick: () => dialog.close() }, "Go back"),
+    h("button", { class: style }, label),
   ];
-  const children = [
-    h("h2", { id: "question" }, `${label}?`),
-    content,
-    submit && failure,
-    h("form", { method: "dialog" }, buttons),
-  ];
+  const form = h("form", { onsubmit }, content, submit && failure, h("div", { class: "controls" }, buttons));
   const dialog = /** @type {HTMLDialogElement} */ (
-    h("dialog", { class: "card", "aria-labelledby": "question" }, children)
+    h("dialog", { class: "card", "aria-labelledby": "question" }, h("h2", { id: "question" }, `${label}?`), form)
   );
+  form.querySelector("input, button")?.setAttribute("autofocus", "");
+  const restoreFocus = saveFocus();
   document.body.append(dialog);
   dialog.showModal();
   signal.addEventListener("abort", () => dialog.close());
   await new Promise((resolve) => (dialog.onclose = resolve));
   dialog.remove();
+  restoreFocus();
   return dialog.returnValue === "yes";
 }

@@ -67,6 +67,21 @@ function patchNode(old, node) {
 }
 
 /**
+ * Returns a function that puts the focus back if it was lost since. If its element is gone, the heading of that
+ * element's section or of the view gets it.
+ * @type {() => () => void}
+ */
+export function saveFocus() {
+  const focused = /** @type {HTMLElement} */ (document.activeElement);
+  const heading = focused.closest("section")?.querySelector("h2");
+  return () => {
+    if (document.activeElement !== document.body) return;
+    const target = [focused, heading, byId("title")].find((element) => element?.isConnected);
+    if (target !== document.body) target?.focus({ preventScroll: true });
+  };
+}
+
+/**
  * The text fields within an element, by name.
  * @type {(element: Element) => Record<string, string>}
  */

@@ -1,7 +1,7 @@
 // Keeps one view on the screen and up to date.
 
 /** @import { View } from "./types.js" */
-import { byId, h, patch } from "./dom.js";
+import { byId, h, patch, saveFocus } from "./dom.js";
 import { MINUTE_MS } from "./format.js";
 import { setError } from "./messages.js";
 
@@ -26,7 +26,10 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Renders the view from the data that it has. */
 export function redraw() {
-  if (mounted) patch(byId("view"), h("div", {}, mounted.render()));
+  if (!mounted) return;
+  const restoreFocus = saveFocus();
+  patch(byId("view"), h("div", {}, mounted.render()));
+  restoreFocus();
 }
 
 let refreshes = 0;

@@ -3,6 +3,7 @@
 /** @import { Handler } from "./types.js" */
 import { ApiError, hasReason, isSessionExpired } from "./api.js";
 import { byId } from "./dom.js";
+import { errorText } from "./labels.js";
 
 /**
  * The current errors by their source. That of an action stays until the next action or navigation.
@@ -14,7 +15,7 @@ function showErrors() {
   const error = errors.get(action) ?? [...errors.values()].at(0);
   const hasExpired = [...errors.values()].some(isSessionExpired);
   const needsToken = !hasExpired && error instanceof ApiError && error.status === 401;
-  let message = error?.message ?? "";
+  let message = error ? errorText(error) : "";
   if (needsToken && !isSecureContext) message = "Open the web UI over HTTPS to sign in.";
   else if (hasExpired || hasReason(error, "TOKEN_MISSING")) message = "";
   byId("expired").hidden = !hasExpired;

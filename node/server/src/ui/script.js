@@ -74,6 +74,10 @@ byId("sign-in").onsubmit = action(() => {
   input.value = "";
   navigate();
 });
+// If Enter is held down, it must not confirm the dialog that it opened, or undo a pause.
+addEventListener("keydown", (event) => {
+  if (event.key === "Enter" && event.repeat && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();
+});
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", refresh);
 navigate();

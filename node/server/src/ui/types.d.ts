@@ -25,7 +25,8 @@ export type QueueId = { namespace: string; queue: string };
 export type Count = { tasks: number; unfinished: number; needed?: number; before_ms?: number };
 export type ListedWorker = { worker: string; namespace: string; queue: string; claimed_ago_ms: number };
 
-export interface FailureGroup {
+/** Failed tasks with similar errors, which the API calls a failure group. */
+export interface Cause {
   fingerprint: string;
   pattern: string;
   retryable: number;

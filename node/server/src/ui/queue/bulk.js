@@ -1,6 +1,6 @@
 // Bulk actions. Each counts its tasks and asks before it changes them.
 
-/** @import { Content, Count, FailureGroup, Filter, QueueId, State, Task } from "../types.js" */
+/** @import { Cause, Content, Count, Filter, QueueId, State, Task } from "../types.js" */
 import { post } from "../api.js";
 import { button, details, footnote, timestampWithAge } from "../components.js";
 import { askToConfirm } from "../dialog.js";
@@ -10,10 +10,19 @@ import { refresh } from "../live.js";
 import { notify } from "../messages.js";
 import { ALL_STATES, FAILED, STATES, UNFINISHED, countOf } from "../states.js";
 import { resource } from "../urls.js";
-import { awaitsRedrive } from "../workflow/steps.js";
+import { OTHERS_GO_ON, awaitsRedrive, isUnfinishedStep } from "../workflow/steps.js";
 import { FILTER_FIELDS, FILTER_LABELS, apiFilter, fieldText } from "./filter.js";
 
 /** @typedef {{ label: string, done: string, action: string, states: State[] }} BulkAction */
+
+/**
+ * @typedef {object} Matching
+ * @property {Record<string, number>} counts The tasks by state.
+ * @property {string} suffix
+ * @property {Cause} [cause] The filter's failure cause.
+ * @property {boolean} [hasSteps] Whether some of the tasks are known to be unfinished steps of workflows.
+ * @property {AbortSignal} signal
+ */
 
 /** @type {BulkAction[]} */
 const BULK_ACTIONS = [
@@ -39,6 +48,10 @@ function confirmAction({ label, action }, { tasks, unfinished, needed = 0 }, sco
   return askToConfirm(`${label} ${plural(tasks, "task")}`, style, [scope, warning], signal);
 }
 
+/** @type {(bulk: BulkAction) => Content} */
+const stepWarning = ({ action }) =>
+  action !== "RUN" && h("p", { class: "danger" }, "This includes steps of workflows. ", OTHERS_GO_ON);
+
 /** @type {(spared: number) => string} */
 const sparedNote = (spared) => (spared > 0 ? ` Kept ${plural(spared, "step")} that a workflow still needs.` : "");
 
@@ -55,10 +68,8 @@ function targetStates({ action }, { state, error, fingerprint }) {
   return action === "RUN" || error || fingerprint ? FAILED : [];
 }
 
-/**
- * @type {(bulk: BulkAction, id: QueueId, filter: Filter, signal: AbortSignal, group?: FailureGroup) => Promise<void>}
- */
-async function actOnMatching(bulk, id, filter, signal, group) {
+/** @type {(bulk: BulkAction, id: QueueId, filter: Filter, options: Matching) => Promise<void>} */
+async function actOnMatching(bulk, id, filter, { cause, hasSteps, signal }) {
   const route = resource(id.namespace, "tasks");
   const states = targetStates(bulk, filter);
   const body = { action: bulk.action, filter: { ...apiFilter(filter), queue: id.queue, states } };
@@ -71,7 +82,7 @@ async function actOnMatching(bulk, id, filter, signal, group) {
     const spared = bulk.action === "DELETE" ? await post(`${route}:count`, { filter: body.filter }) : count;
     return notify(`No tasks to ${bulk.label.toLowerCase()}.${sparedNote(spared.tasks)}`);
   }
-  const shown = { ...filter, fingerprint: group?.pattern || filter.fingerprint };
+  const shown = { ...filter, fingerprint: cause?.pattern || filter.fingerprint };
   const entries = [
     ["Queue", queueName(id)],
     [
@@ -82,11 +93,11 @@ async function actOnMatching(bulk, id, filter, signal, group) {
         .join(" or "),
     ],
     ...FILTER_FIELDS.map((field) => [FILTER_LABELS[field], fieldText(shown, field)]),
-    ["First failure", group && timestampWithAge(group.first_ms)],
-    ["Last failure", group && timestampWithAge(group.last_ms)],
+    ["First failure", cause && timestampWithAge(cause.first_ms)],
+    ["Last failure", cause && timestampWithAge(cause.last_ms)],
   ];
   const later = `Tasks that are created, fail or finish after this count are ${count.before_ms ? "left out" : "included"}.`;
-  const scope = [details(entries, "scope"), footnote(later)];
+  const scope = [details(entries, "scope"), footnote(later), hasSteps && stepWarning(bulk)];
   if (!(await confirmAction(bulk, count, scope, signal))) return;
   let [changed, spared, needed, more] = [0, 0, 0, true];
   try {
@@ -108,18 +119,15 @@ async function actOnMatching(bulk, id, filter, signal, group) {
 
 /**
  * Buttons for all tasks that match a filter.
- * @param {QueueId} id
- * @param {Filter} filter
- * @param {{ counts: Record<string, number>, suffix: string, group?: FailureGroup, signal: AbortSignal }} options
- *   `counts` has the tasks by state, and `group` is the filter's failure group.
+ * @type {(id: QueueId, filter: Filter, options: Matching) => Content}
  */
-export function matchingButtons(id, filter, { counts, suffix, group, signal }) {
+export function matchingButtons(id, filter, options) {
   return BULK_ACTIONS.map((bulk) => {
     const targets = targetStates(bulk, filter);
     const states = bulk.states.filter((state) => targets.length === 0 || targets.includes(state));
     return (
-      countOf(counts, ...states) > 0 &&
-      button(`${bulk.label} ${suffix}`, () => actOnMatching(bulk, id, filter, signal, group))
+      countOf(options.counts, ...states) > 0 &&
+      button(`${bulk.label} ${options.suffix}`, () => actOnMatching(bulk, id, filter, options))
     );
   });
 }
@@ -135,7 +143,8 @@ async function actOnSelected(bulk, id, tasks, signal, onDone) {
     ],
     "scope",
   );
-  if (!(await confirmAction(bulk, count, scope, signal))) return;
+  const warning = tasks.some(isUnfinishedStep) && stepWarning(bulk);
+  if (!(await confirmAction(bulk, count, [scope, warning], signal))) return;
   const errors = [];
   let goesOn = false;
   for (let start = 0; start < ids.length; start += IDS_PER_CALL) {

@@ -1,6 +1,6 @@
-// A queue's failed tasks, grouped by error.
+// A queue's failed tasks, by the cause of their error.
 
-/** @import { Content, FailureGroup, Filter, QueueId } from "../types.js" */
+/** @import { Cause, Content, Filter, QueueId } from "../types.js" */
 import { ifAllowed, post } from "../api.js";
 import { badge, button, details, footnote, muted, section, taskLink, timestampWithAge } from "../components.js";
 import { h } from "../dom.js";
@@ -11,12 +11,12 @@ import { queueUrl, resource } from "../urls.js";
 import { matchingButtons } from "./bulk.js";
 import { apiFilter } from "./filter.js";
 
-const GROUPS_SHOWN = 5;
+const CAUSES_SHOWN = 5;
 const OLD_MS = 24 * 60 * MINUTE_MS;
 
 /**
- * Marks a group that has failures from before today's incident.
- * @type {(group: FailureGroup) => Content}
+ * Marks a cause that has failures from before today's incident.
+ * @type {(cause: Cause) => Content}
  */
 function period({ first_ms, last_ms }) {
   const [first, last] = [Date.now() - first_ms, Date.now() - last_ms];
@@ -29,33 +29,33 @@ function period({ first_ms, last_ms }) {
  * @param {Filter} listFilter
  * @param {AbortSignal} signal
  */
-export function failureGroups(id, listFilter, signal) {
-  // An incident leaves tasks in both failed states, so a group covers both, whichever the list shows.
+export function failureCauses(id, listFilter, signal) {
+  // An incident leaves tasks in both failed states, so a cause covers both, whichever the list shows.
   const filter = { ...listFilter, state: undefined };
-  /** @type {FailureGroup[]} */
-  let groups = [];
-  let [ungrouped, limit] = [0, GROUPS_SHOWN];
+  /** @type {Cause[]} */
+  let causes = [];
+  let [otherTasks, limit] = [0, CAUSES_SHOWN];
   let isAllowed = true;
 
   async function load() {
     // Each denial is a line in the audit log.
     if (!isAllowed) return;
     const body = { filter: { ...apiFilter(filter), queue: id.queue } };
-    /** @type {{ groups: FailureGroup[], other_tasks: number } | undefined} */
+    /** @type {{ groups: Cause[], other_tasks: number } | undefined} */
     const response = await ifAllowed(post(`${resource(id.namespace, "tasks")}:failures`, body, signal));
     isAllowed = response !== undefined;
     if (!response) return;
-    // Groups keep their order under the pointer, or a click could hit another one.
-    const order = document.querySelector("#failures:hover") ? groups.map((group) => group.fingerprint) : [];
-    const rank = (/** @type {FailureGroup} */ group) => [...order, group.fingerprint].indexOf(group.fingerprint);
-    groups = response.groups.sort((a, b) => rank(a) - rank(b));
-    ungrouped = response.other_tasks;
+    // Causes keep their order under the pointer, or a click could hit another one.
+    const order = document.querySelector("#failures:hover") ? causes.map((cause) => cause.fingerprint) : [];
+    const rank = (/** @type {Cause} */ cause) => [...order, cause.fingerprint].indexOf(cause.fingerprint);
+    causes = response.groups.sort((a, b) => rank(a) - rank(b));
+    otherTasks = response.other_tasks;
   }
 
-  /** @type {(group: FailureGroup) => Content} */
-  function renderGroup(group) {
-    const { fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error } = group;
-    const pattern = group.pattern || "No error message";
+  /** @type {(cause: Cause) => Content} */
+  function renderCause(cause) {
+    const { fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error } = cause;
+    const pattern = cause.pattern || "No error message";
     const [own, counts] = [
       { ...filter, fingerprint },
       { retryable, discarded },
@@ -80,10 +80,10 @@ export function failureGroups(id, listFilter, signal) {
         h("b", {}, `${number(retryable + discarded)} ×`),
         " ",
         h("a", { href: queueUrl(id, own) }, pattern),
-        period(group),
+        period(cause),
       ),
       details(facts, "facts"),
-      h("div", { class: "controls" }, matchingButtons(id, own, { counts, suffix: "group", group, signal })),
+      h("div", { class: "controls" }, matchingButtons(id, own, { counts, suffix: "these", cause, signal })),
       filter.fingerprint && example_error && h("pre", { tabindex: "0", "aria-label": "Example error" }, example_error),
     );
   }
@@ -95,18 +95,18 @@ export function failureGroups(id, listFilter, signal) {
 
   function render() {
     if (!isAllowed) return footnote("Payloads and errors are hidden without the Read permission.");
-    if (groups.length === 0 && !filter.fingerprint) return undefined;
+    if (causes.length === 0 && !filter.fingerprint) return undefined;
     const href = queueUrl(id, { ...listFilter, fingerprint: "" });
     return section(
       "Failures",
-      groups.length > 0 && h("ul", { id: "failures", class: "card" }, groups.slice(0, limit).map(renderGroup)),
-      groups.length > limit && button(`Show all ${groups.length} groups`, showAll, "more"),
-      ungrouped > 0 &&
-        footnote(`Not shown: ${plural(ungrouped, "task")} with other errors. Use the filter to find them.`),
-      filter.fingerprint && footnote("Filtered to one failure group. ", h("a", { href }, "Show all failures")),
+      causes.length > 0 && h("ul", { id: "failures", class: "card" }, causes.slice(0, limit).map(renderCause)),
+      causes.length > limit && button(`Show all ${causes.length} causes`, showAll, "more"),
+      otherTasks > 0 &&
+        footnote(`Not shown: ${plural(otherTasks, "task")} with other errors. Use the filter to find them.`),
+      filter.fingerprint && footnote("Filtered to one cause. ", h("a", { href }, "Show all failures")),
     );
   }
 
-  const selected = () => groups.find((group) => group.fingerprint === filter.fingerprint);
+  const selected = () => causes.find((cause) => cause.fingerprint === filter.fingerprint);
   return { load: polled(filter.payload_contains, load), render, selected };
 }

@@ -2,17 +2,18 @@
 
 /** @import { ApiFilter, Filter, FilterField, State } from "../types.js" */
 import { parseDuration } from "../format.js";
+import { LABELS } from "../labels.js";
 
 /** @type {Record<FilterField, string>} */
 export const FILTER_LABELS = {
-  error: "Error contains",
-  payload_contains: "Payload contains",
-  kind: "Kind",
-  labels: "Labels",
-  group: "Group",
-  since: "Since",
-  before: "Before",
-  fingerprint: "Failure group",
+  error: LABELS.error,
+  payload_contains: LABELS.payload_contains,
+  kind: LABELS.kind,
+  labels: LABELS.labels,
+  group: LABELS.group,
+  since: LABELS.since_ms,
+  before: LABELS.before_ms,
+  fingerprint: LABELS.fingerprint,
 };
 
 export const FILTER_FIELDS = /** @type {FilterField[]} */ (Object.keys(FILTER_LABELS));

@@ -2,15 +2,16 @@
 
 /** @import { Content, Group, QueueId } from "../types.js" */
 import { post } from "../api.js";
-import { button, details, footnote, textField } from "../components.js";
+import { button, details, footnote, textField, toggleButton } from "../components.js";
 import { askToConfirm } from "../dialog.js";
 import { h, inputValues } from "../dom.js";
 import { duration, parseDuration } from "../format.js";
+import { LABELS } from "../labels.js";
 import { refresh } from "../live.js";
 import { resource } from "../urls.js";
 
 /** @typedef {{ parse: (text: string) => number, format: (value: number) => string, expected: string }} FieldType */
-/** @typedef {{ label: string, type: FieldType, placeholder: string }} Field */
+/** @typedef {{ type: FieldType, placeholder: string }} Field */
 
 /** @type {FieldType} */
 const COUNT = {
@@ -31,16 +32,16 @@ const DURATION = {
  * @type {Record<string, Field>}
  */
 const FIELDS = {
-  duration_ms: { label: "Duration", type: DURATION, placeholder: "Until resumed" },
-  running_max: { label: "Concurrency limit", type: COUNT, placeholder: "The queue's setting" },
-  starts_max: { label: "Rate limit", type: COUNT, placeholder: "The queue's setting" },
-  starts_per_ms: { label: "Rate period", type: DURATION, placeholder: "1s" },
+  duration_ms: { type: DURATION, placeholder: "Until resumed" },
+  running_max: { type: COUNT, placeholder: "The queue's setting" },
+  starts_max: { type: COUNT, placeholder: "The queue's setting" },
+  starts_per_ms: { type: DURATION, placeholder: "The queue's setting, or 1s" },
 };
 
 /** @type {(name: string, value?: number) => Content} */
 function input(name, value) {
-  const { label, type, placeholder } = FIELDS[name];
-  return textField(label, { name, placeholder, value: value ? type.format(value) : "" });
+  const { type, placeholder } = FIELDS[name];
+  return textField(LABELS[name], { name, placeholder, value: value ? type.format(value) : "" });
 }
 
 /**
@@ -49,21 +50,10 @@ function input(name, value) {
  */
 function parseField([name, text]) {
   if (!text.trim()) return [name, 0];
-  const { label, type } = FIELDS[name];
+  const { type } = FIELDS[name];
   const value = type.parse(text.trim());
   if (value > 0) return [name, value];
-  throw new Error(`${label} must be ${type.expected}.`);
-}
-
-/**
- * The store checks the limits, but names its own fields and units.
- * @type {(error: Error) => never}
- */
-function rethrowWithLabels(error) {
-  const message = error.message
-    .replace(/(?<=_ms must be .*)\d{4,}/g, (ms) => duration(Number(ms)))
-    .replace(/(?:limits\.)?(\w+_\w+)/g, (text, /** @type {string} */ name) => FIELDS[name]?.label ?? text);
-  throw new Error(message, { cause: error });
+  throw new Error(`${LABELS[name]} must be ${type.expected}.`);
 }
 
 /** @type {(id: QueueId, group: Group, signal: AbortSignal) => Content} */
@@ -77,9 +67,7 @@ export function groupButtons({ namespace, queue }, { group, paused, limits }, si
     await askToConfirm(label, "primary", form, signal, async () => {
       const values = Object.fromEntries(Object.entries(inputValues(form)).map(parseField));
       const body = verb === "set" ? { limits: values } : values;
-      await post(`${resource(namespace, "queues", queue, "groups")}:${verb}`, { group, ...body }).catch(
-        rethrowWithLabels,
-      );
+      await post(`${resource(namespace, "queues", queue, "groups")}:${verb}`, { group, ...body });
       refresh();
     });
   }
@@ -98,6 +86,6 @@ export function groupButtons({ namespace, queue }, { group, paused, limits }, si
     "div",
     { class: "controls" },
     button("Set limits", setLimits),
-    paused ? button("Resume group", () => ask("Resume the group", "resume")) : button("Pause group", pause),
+    paused ? toggleButton("Resume group", () => ask("Resume the group", "resume")) : toggleButton("Pause group", pause),
   );
 }

@@ -5,6 +5,7 @@ import { get, hasReason } from "../api.js";
 import { badge, footnote, muted, section, timestamp } from "../components.js";
 import { h } from "../dom.js";
 import { number, plural, rateLimit } from "../format.js";
+import { LABELS } from "../labels.js";
 import { PagedList } from "../paged-list.js";
 import { queueUrl, resource } from "../urls.js";
 import { groupButtons } from "./group-actions.js";
@@ -42,8 +43,8 @@ function status({ paused, paused_until_ms, waits_for, waits_until_ms }) {
 
 /** @type {(group: Group) => Content} */
 function ownLimits({ limits }) {
-  const concurrency = limits?.running_max && `Concurrency ${number(limits.running_max)}`;
-  const rate = limits?.starts_max && `Rate ${rateLimit(limits.starts_max, limits.starts_per_ms)}`;
+  const concurrency = limits?.running_max && `${LABELS.running_max} ${number(limits.running_max)}`;
+  const rate = limits?.starts_max && `${LABELS.starts_max} ${rateLimit(limits.starts_max, limits.starts_per_ms)}`;
   return [concurrency, rate].filter(Boolean).join(" · ");
 }
 

@@ -4,6 +4,7 @@
 import { badge, details, muted } from "../components.js";
 import { h } from "../dom.js";
 import { byteSize, duration, fieldLabel, number, percent, rateLimit } from "../format.js";
+import { LABELS } from "../labels.js";
 import { UNFINISHED, countOf } from "../states.js";
 
 // The same threshold as the alert on queue limits.
@@ -40,20 +41,20 @@ export function queueSettings(rules, stats) {
   /** @type {(value: number, format: (value: number) => string, fallback: string) => Content} */
   const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
   return details([
-    ["Max length", usage(countOf(stats, ...UNFINISHED), max_length, number)],
-    ["Max bytes", usage(stats.unfinished_bytes, max_bytes, byteSize)],
-    ["Concurrency limit", setting(running_max, number, "Unlimited")],
-    ["Group concurrency", setting(group_running_max, number, "Unlimited")],
-    ["Rate limit", setting(starts_max, (count) => rateLimit(count, starts_per_ms), "Unlimited")],
-    ["Group rate limit", setting(group_starts_max, (count) => rateLimit(count, group_starts_per_ms), "Unlimited")],
-    ["FIFO groups", ordered ? "On" : muted("Off")],
-    ["Max attempts", setting(attempts_max, number, "Default (40)")],
-    ["Max lease expirations", setting(crashes_max, number, `Default (${number(Math.max(5, attempts_max || 40))})`)],
-    ["Initial backoff", setting(retry_ms_first, duration, "Default (1 s)")],
-    ["Max backoff", setting(retry_ms_max, duration, "Default (1 h)")],
-    ["Retention", setting(keep_ms, duration, "Default (1 d)")],
-    ["Retention count", setting(keep_tasks, number, "Default (1,000,000)")],
-    ["Keep payloads", keep_payloads ? "On" : muted("Off")],
+    [LABELS.max_length, usage(countOf(stats, ...UNFINISHED), max_length, number)],
+    [LABELS.max_bytes, usage(stats.unfinished_bytes, max_bytes, byteSize)],
+    [LABELS.running_max, setting(running_max, number, "Unlimited")],
+    [LABELS.group_running_max, setting(group_running_max, number, "Unlimited")],
+    [LABELS.starts_max, setting(starts_max, (count) => rateLimit(count, starts_per_ms), "Unlimited")],
+    [LABELS.group_starts_max, setting(group_starts_max, (count) => rateLimit(count, group_starts_per_ms), "Unlimited")],
+    [LABELS.ordered, ordered ? "On (FIFO groups)" : muted("Off")],
+    [LABELS.attempts_max, setting(attempts_max, number, "Default (40)")],
+    [LABELS.crashes_max, setting(crashes_max, number, `Default (${number(Math.max(5, attempts_max || 40))})`)],
+    [LABELS.retry_ms_first, setting(retry_ms_first, duration, "Default (1 s)")],
+    [LABELS.retry_ms_max, setting(retry_ms_max, duration, "Default (1 h)")],
+    [LABELS.keep_ms, setting(keep_ms, duration, "Default (1 d)")],
+    [LABELS.keep_tasks, setting(keep_tasks, number, "Default (1,000,000)")],
+    [LABELS.keep_payloads, keep_payloads ? "On" : muted("Off")],
     ...Object.entries(unknown).map(([name, value]) => [fieldLabel(name), Boolean(value) && String(value)]),
   ]);
 }

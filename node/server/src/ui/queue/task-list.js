@@ -1,6 +1,6 @@
 // A queue's tasks that match the filter, newest first.
 
-/** @import { Column, Content, Count, FailureGroup, Filter, QueueId, Stats, Task } from "../types.js" */
+/** @import { Cause, Column, Content, Count, Filter, QueueId, Stats, Task } from "../types.js" */
 import { getPage, ifAllowed, post, withoutBytes } from "../api.js";
 import { button, footnote, muted, section, shortTaskLink, stateBadge, tabs, timestamp } from "../components.js";
 import { h } from "../dom.js";
@@ -9,6 +9,7 @@ import { polled, redraw, refresh } from "../live.js";
 import { PagedList } from "../paged-list.js";
 import { ALL_STATES, STATES, countOf, sum } from "../states.js";
 import { queueUrl, resource } from "../urls.js";
+import { isUnfinishedStep } from "../workflow/steps.js";
 import { matchingButtons, selectionButtons } from "./bulk.js";
 import { apiFilter, hasFields } from "./filter.js";
 
@@ -28,7 +29,7 @@ function lastEvent({ state, finished_ms, errors, created_ms }) {
 
 /** @type {Column<Task>[]} */
 const TASK_COLUMNS = [
-  ["State", "", (task) => stateBadge(task.state)],
+  ["State", "", (task) => stateBadge(task)],
   ["Kind", "wide text", (task) => task.kind],
   ["Group", "wider text", (task) => task.group],
   ["Payload", "wide payload", (task) => h("code", {}, preview(decodeText(fromBase64(task.payload)) ?? ""))],
@@ -103,8 +104,8 @@ export function taskList(id, filter, signal) {
     return tabs("Task states", items);
   }
 
-  /** @type {(tasks: Task[], stats: Stats, group?: FailureGroup) => Content} */
-  function toolbar(tasks, stats, group) {
+  /** @type {(tasks: Task[], stats: Stats, cause?: Cause) => Content} */
+  function toolbar(tasks, stats, cause) {
     let text, buttons;
     if (selected.size > 0) {
       const chosen = tasks.filter((task) => selected.has(task.id));
@@ -115,15 +116,16 @@ export function taskList(id, filter, signal) {
       buttons = matchingButtons(id, filter, {
         counts: stats,
         suffix: hasFields(filter) ? "matching" : "all",
-        group,
+        cause,
+        hasSteps: tasks.some(isUnfinishedStep),
         signal,
       });
     }
     return h("div", { class: "toolbar" }, muted(text), h("div", { class: "controls" }, buttons));
   }
 
-  /** @type {(stats: Stats, group?: FailureGroup) => Content} */
-  function render(stats, group) {
+  /** @type {(stats: Stats, cause?: Cause) => Content} */
+  function render(stats, cause) {
     const tasks = list.items ?? [];
     /** @type {Column<Task>} */
     const first = [
@@ -136,9 +138,14 @@ export function taskList(id, filter, signal) {
       stateTabs(stats),
       !list.items && h("p", { class: "card empty loading" }, "Searching…"),
       filter.payload_contains && footnote(`Searched ${list.percent ?? 0}% of the queue.`),
-      tasks.length > 0 && toolbar(tasks, stats, group),
+      tasks.length > 0 && toolbar(tasks, stats, cause),
       list.render([first, ...TASK_COLUMNS], (task) => task.id, hasFields(filter) ? "No tasks match." : "No tasks."),
-      stats.available > 0 && footnote(`The oldest available task has waited ${age(stats.oldest_available_ms)}.`),
+      stats.available > 0 &&
+        footnote(
+          stats.oldest_available_ms
+            ? `The oldest task that can be claimed has waited ${age(stats.oldest_available_ms)}.`
+            : "All available tasks are in groups that are paused, rate-limited or blocked.",
+        ),
     );
   }
 

@@ -4,13 +4,13 @@
 import { actOnTask } from "../api.js";
 import { button } from "../components.js";
 import { askToConfirm } from "../dialog.js";
-import { byId, h } from "../dom.js";
+import { h } from "../dom.js";
 import { goTo, refresh } from "../live.js";
 import { notify } from "../messages.js";
 import { UNFINISHED } from "../states.js";
 import { queueUrl } from "../urls.js";
 import { retryWorkflow } from "../workflow/actions.js";
-import { awaitsRedrive, isBlocked, isStopped, otherUnfinished } from "../workflow/steps.js";
+import { OTHERS_GO_ON, awaitsRedrive, isBlocked, isStopped, otherUnfinished } from "../workflow/steps.js";
 import { createTask } from "./editor.js";
 
 /**
@@ -20,6 +20,7 @@ import { createTask } from "./editor.js";
 export function taskButtons(task, workflow, signal) {
   const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state);
   const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state);
+  const mayGoOn = workflow instanceof Error || (workflow && otherUnfinished(task, workflow) > 0);
 
   /** @type {(label: string, ...warning: Content[]) => Promise<boolean>} */
   const confirm = (label, ...warning) =>
@@ -29,15 +30,13 @@ export function taskButtons(task, workflow, signal) {
   async function send(action) {
     const { workflow_continues } = await actOnTask(task, action);
     if (workflow_continues) notify("Cancelled this step only. Other steps of its workflow go on.");
-    byId("title").focus();
     refresh();
   }
 
   async function cancel() {
-    const mayGoOn = workflow instanceof Error || (workflow && otherUnfinished(task, workflow) > 0);
     const warnings = [
       isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
-      mayGoOn && "Earlier, parallel and cleanup steps go on. To stop them too, go back and cancel the workflow.",
+      mayGoOn && OTHERS_GO_ON,
     ];
     if (!warnings.some(Boolean) || (await confirm("Cancel the step", warnings))) await send("CANCEL");
   }
@@ -52,8 +51,11 @@ export function taskButtons(task, workflow, signal) {
   }
 
   async function deleteTask() {
-    const effect = task.step && task.parent && " Later steps that need this one will not run.";
-    if (!(await confirm("Delete the task", "Deleting cannot be undone.", effect))) return;
+    const effects = [
+      task.step && task.parent && " Later steps that need this one will not run.",
+      mayGoOn && ` ${OTHERS_GO_ON}`,
+    ];
+    if (!(await confirm("Delete the task", "Deleting cannot be undone.", effects))) return;
     await actOnTask(task, "DELETE");
     goTo(queueUrl(task));
   }

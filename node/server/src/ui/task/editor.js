@@ -6,6 +6,7 @@ import { footnote, textField } from "../components.js";
 import { askToConfirm } from "../dialog.js";
 import { h, inputValues } from "../dom.js";
 import { decodeText, fromBase64, toBase64 } from "../format.js";
+import { LABELS } from "../labels.js";
 import { goTo } from "../live.js";
 import { resource, viewUrl } from "../urls.js";
 
@@ -34,10 +35,10 @@ export async function createTask({ namespace, queue }, signal, original) {
   const fields = h(
     "div",
     { class: "editor" },
-    textField("Kind", { name: "kind", value: original?.kind }),
-    textField("Group", { name: "group", value: original?.group }),
-    textField("Content type", { name: "content_type", value: original?.content_type ?? "application/json" }),
-    h("label", { for: "payload" }, "Payload"),
+    textField(LABELS.kind, { name: "kind", value: original?.kind }),
+    textField(LABELS.group, { name: "group", value: original?.group }),
+    textField(LABELS.content_type, { name: "content_type", value: original?.content_type ?? "application/json" }),
+    h("label", { for: "payload" }, LABELS.payload),
     editor,
     text === undefined && footnote("The payload is binary, and is copied as it is."),
     payload_bytes && !payload && footnote("The payload is no longer stored. Enter it again."),

@@ -22,6 +22,7 @@ import { h } from "../dom.js";
 import { age, number, plural, queueName } from "../format.js";
 import { needsHistory, ratePerMinute, recordSample } from "../history.js";
 import { redraw, refresh } from "../live.js";
+import { heldGroups } from "../queue/held-groups.js";
 import { queueBadges } from "../queue/settings.js";
 import { FAILED, STATES, countOf, sum } from "../states.js";
 import { queryString, queueUrl, viewUrl } from "../urls.js";
@@ -67,14 +68,21 @@ function rateColumn(label, counter) {
   return [label, "number wider", cellOf];
 }
 
-/** @type {Column<Row>[]} */
-const QUEUE_COLUMNS = [
-  ["Queue", "", (queue) => [queueLink(queue), queueBadges(queue.paused, queue.stats, queue, queue.no_worker)]],
+/**
+ * The store leaves out the tasks of groups that are paused, rate-limited or blocked.
+ * @type {(row: Row) => Content}
+ */
+const oldest = ({ stats }) =>
+  stats.oldest_available_ms ? age(stats.oldest_available_ms) : muted(stats.available ? "Blocked" : "–");
+
+/** @type {(groupBadges: (row: Row) => Content) => Column<Row>[]} */
+const queueColumns = (groupBadges) => [
+  ["Queue", "", (row) => [queueLink(row), queueBadges(row.paused, row.stats, row, row.no_worker), groupBadges(row)]],
   countColumn("AVAILABLE", "number"),
   countColumn("RUNNING", "number wide"),
   countColumn("RETRYABLE", "number"),
   countColumn("DISCARDED", "number"),
-  ["Oldest", "number wide", ({ stats }) => (stats.available ? age(stats.oldest_available_ms) : muted("–"))],
+  ["Oldest", "number wide", oldest],
   rateColumn("Created/min", "created_total"),
   rateColumn("Completed/min", "completed_total"),
   rateColumn("Failed/min", "failed_total"),
@@ -116,7 +124,7 @@ const MEMBER_COLUMNS = [
 ];
 
 /** @type {(route: Route) => View} */
-export function overviewView({ query }) {
+export function overviewView({ query, signal }) {
   let [filter, pageSize] = [query.get("prefix") ?? "", QUEUES_STEP];
   let [hasMore, emptyText] = [false, ""];
   /** @type {Row[] | undefined} */
@@ -125,6 +133,8 @@ export function overviewView({ query }) {
   let members;
   let order = query.get("sort") ?? "Queue";
   const charts = chartPanel();
+  const groups = heldGroups(signal);
+  let queuesLoaded = Promise.resolve();
 
   const updateUrl = () =>
     history.replaceState(null, "", viewUrl() + queryString({ prefix: filter, sort: order !== "Queue" && order }));
@@ -191,10 +201,13 @@ export function overviewView({ query }) {
     title: "Queues",
     async load() {
       // Members respond even without a leader, which is when they matter most.
-      const results = await Promise.allSettled([loadQueues(), loadMembers()]);
+      queuesLoaded = loadQueues();
+      const results = await Promise.allSettled([queuesLoaded, loadMembers()]);
       const failure = results.find((result) => result.status === "rejected");
       if (failure) throw failure.reason;
     },
+    // `load` reports an outage. A scan's error would outlast it, because scans back off.
+    scans: [() => queuesLoaded.then(() => groups.load(queues ?? [])).catch(() => {})],
     render: () => [
       heading(
         "Queues",
@@ -202,7 +215,7 @@ export function overviewView({ query }) {
         textField("Filter", { value: filter, placeholder: "prefix or namespace/prefix", oninput: setFilter }),
       ),
       queues?.[0] && [summary(queues.map(({ stats }) => stats)), charts.render(queues.map(({ history }) => history))],
-      table("queues", QUEUE_COLUMNS.map(sortable), queues && sorted(queues), queueName, emptyText),
+      table("queues", queueColumns(groups.badges).map(sortable), queues && sorted(queues), queueName, emptyText),
       queues &&
         hasMore &&
         footnote(

@@ -3,12 +3,11 @@
 /** @import { Route, Sample, Settings, Stats, View } from "../types.js" */
 import { get, getPage, hasReason, post } from "../api.js";
 import { chartPanel } from "../chart-panel.js";
-import { breadcrumb, button, footnote, heading, link, section } from "../components.js";
-import { byId } from "../dom.js";
+import { breadcrumb, button, footnote, heading, link, section, toggleButton } from "../components.js";
 import { queueName } from "../format.js";
 import { needsHistory, recordSample } from "../history.js";
 import { refresh } from "../live.js";
-import { failureGroups } from "../queue/failures.js";
+import { failureCauses } from "../queue/failures.js";
 import { filterForm } from "../queue/filter-form.js";
 import { filterFromUrl } from "../queue/filter.js";
 import { groupList } from "../queue/groups.js";
@@ -24,7 +23,7 @@ export function queueView({ segments: [namespace, name, state], query, signal })
   const route = resource(namespace, "queues", name);
   const filter = filterFromUrl(state || undefined, query);
   const renderFilter = filterForm(id, filter);
-  const failures = failureGroups(id, filter, signal);
+  const failures = failureCauses(id, filter, signal);
   const groups = groupList(id, filter, signal);
   const tasks = taskList(id, filter, signal);
   /** @type {{ paused: boolean, stats: Stats, rules?: Settings } | undefined} */
@@ -47,7 +46,6 @@ export function queueView({ segments: [namespace, name, state], query, signal })
 
   async function togglePause() {
     await post(`${route}:${queue?.paused ? "resume" : "pause"}`);
-    byId("title").focus();
     refresh();
   }
 
@@ -72,7 +70,7 @@ export function queueView({ segments: [namespace, name, state], query, signal })
         queueName(id),
         queue && queueBadges(queue.paused, queue.stats, queue.rules, hasNoWorker),
         queue && button("Create task", () => createTask(id, signal)),
-        queue?.rules && button(queue.paused ? "Resume" : "Pause", togglePause),
+        queue?.rules && toggleButton(queue.paused ? "Resume" : "Pause", togglePause),
       ),
       queue && [
         charts.render([history]),

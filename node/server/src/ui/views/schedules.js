@@ -2,7 +2,7 @@
 
 /** @import { Column, Content, Route, Schedule, View } from "../types.js" */
 import { get, post, put } from "../api.js";
-import { badge, button, link, muted, queueLink, timestamp } from "../components.js";
+import { badge, button, link, muted, queueLink, timestamp, toggleButton } from "../components.js";
 import { h } from "../dom.js";
 import { duration } from "../format.js";
 import { goTo, refresh } from "../live.js";
@@ -34,7 +34,12 @@ function scheduleButtons({ namespace, name, paused }) {
     await put(route, { queue, cron, time_zone, every_ms, task: { ...task, json: undefined }, paused: !paused });
     refresh();
   }
-  return h("div", { class: "controls" }, button("Run now", run), button(paused ? "Resume" : "Pause", togglePause));
+  return h(
+    "div",
+    { class: "controls" },
+    button("Run now", run),
+    toggleButton(paused ? "Resume" : "Pause", togglePause),
+  );
 }
 
 /** @type {Column<Schedule>[]} */

@@ -70,7 +70,7 @@ function taskDetails(task, mayRead) {
     ["Priority", [`${task.priority} `, muted("(0 is highest)")]],
     ["Attempts", attempts(task)],
     ["Lease expirations", task.abandonments && number(task.abandonments)],
-    ["Lease duration", duration(task.lease_ms)],
+    ["Lease", duration(task.lease_ms)],
     ["Timeout", task.run_ms_max && duration(task.run_ms_max)],
     ["Group", task.group],
     ["Parent", task.parent && taskLink(task.namespace, task.parent)],
@@ -160,7 +160,7 @@ export function taskView({ segments: [namespace, id], signal }) {
     },
     render: () => [
       breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
-      heading(id, task && stateBadge(task.state), task && taskButtons(task, workflow, signal)),
+      heading(id, task && stateBadge(task), task && taskButtons(task, workflow, signal)),
       task && taskBody(task, mayRead, workflow, group),
     ],
   };

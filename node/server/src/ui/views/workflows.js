@@ -43,7 +43,7 @@ async function readWithStatus(status, read) {
 /** @type {(route: Route) => View} */
 export function workflowsView(route) {
   const [, segment] = route.segments;
-  // Links that were shared from earlier releases name a state.
+  // Links that were shared from earlier versions name a state.
   const status = segment === "DISCARDED" ? "STUCK" : Object.hasOwn(STATUSES, segment) ? segment : "";
   return namespacedView(route, {
     kind: "workflows",

@@ -4,7 +4,7 @@
 import { post } from "../api.js";
 import { details, muted } from "../components.js";
 import { askToConfirm } from "../dialog.js";
-import { byId, h } from "../dom.js";
+import { h } from "../dom.js";
 import { number, plural } from "../format.js";
 import { goTo, refresh } from "../live.js";
 import { notify } from "../messages.js";
@@ -36,7 +36,6 @@ const send = ({ namespace, id }, action) => post(`${resource(namespace, "tasks")
 async function act(id, action, done) {
   const { tasks } = await send(id, action);
   notify(`${done} ${plural(tasks, "step")}.`);
-  byId("title").focus();
   refresh();
 }
 

@@ -8,7 +8,7 @@ const SIMILAR_CARDS_MAX = 10;
 const CARDS_MAX = 2_000;
 
 /** @type {<T>(items: T[], keyOf: (item: T) => string) => Map<string, T[]>} */
-function groupBy(items, keyOf) {
+export function groupBy(items, keyOf) {
   /** @type {Map<string, typeof items>} */
   const groups = new Map();
   for (const item of items) {

@@ -5,10 +5,10 @@ import { badge, button, muted, shortTaskLink, stateBadge } from "../components.j
 import { h } from "../dom.js";
 import { elapsed, errorSummary, number } from "../format.js";
 import { redraw } from "../live.js";
-import { STATES } from "../states.js";
-import { isStopped } from "./steps.js";
+import { groupBy } from "./cards.js";
+import { isStopped, shownState } from "./steps.js";
 
-/** @typedef {{ state?: State, rows: number }} Selection What a card of similar steps lists. */
+/** @typedef {{ label?: string, rows: number }} Selection What a card of similar steps lists, by the label of a state. */
 
 const FIRST_ROWS = 5;
 const MORE_ROWS = 50;
@@ -35,14 +35,7 @@ function runTime({ state, started_ms, finished_ms, errors }) {
 }
 
 /** @type {(step: Task) => Content} */
-const stateLine = (step) =>
-  h(
-    "span",
-    { class: "state" },
-    isStopped(step) ? badge("Stopped", "neutral") : stateBadge(step.state),
-    " ",
-    runTime(step),
-  );
+const stateLine = (step) => h("span", { class: "state" }, stateBadge(step), " ", runTime(step));
 
 /** @type {(step: Task) => Content} */
 const errorLine = (step) =>
@@ -65,15 +58,14 @@ function title({ steps, isAdded }) {
 
 /** @type {(card: Card, selection: Selection, select: (selection: Selection) => void) => Content} */
 function similarSteps(card, selection, select) {
-  const groups = FAILURES_FIRST.map((state) => ({ state, steps: card.steps.filter((step) => step.state === state) }));
-  const present = groups.filter(({ steps }) => steps.length > 0);
-  const chosen = present.find(({ state }) => state === selection.state);
-  const listed = chosen?.steps ?? present.flatMap(({ steps }) => steps);
-  const counts = present.map(({ state, steps }) => {
-    const isChosen = state === chosen?.state;
-    const onclick = () => select({ state: isChosen ? undefined : state, rows: FIRST_ROWS });
-    const [label, tone] = STATES[state];
-    const attributes = { class: tone, "data-key": state, "aria-pressed": String(isChosen), onclick };
+  const sorted = FAILURES_FIRST.flatMap((state) => card.steps.filter((step) => step.state === state));
+  const byLabel = groupBy(sorted, (step) => shownState(step)[0]);
+  const listed = byLabel.get(selection.label ?? "") ?? sorted;
+  const counts = [...byLabel].map(([label, steps]) => {
+    const isChosen = label === selection.label;
+    const onclick = () => select({ label: isChosen ? undefined : label, rows: FIRST_ROWS });
+    const [, tone] = shownState(steps[0]);
+    const attributes = { class: tone, "data-key": label, "aria-pressed": String(isChosen), onclick };
     return h("button", attributes, label, " ", h("b", {}, number(steps.length)));
   });
   const rows = listed
