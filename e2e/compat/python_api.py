@@ -7,6 +7,8 @@ import griffe
 PUBLIC = {"taskstore", "taskstore.v1", "taskstore.celery", "taskstore.django", "taskstore.testing"}
 # The default weight of None means 1.
 EQUIVALENT = {("handler", griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT)}
+# Parameters with a second name have a default that means "not given", and the earlier default then applies.
+RENAMED = {"abandonments", "attempts_max", "drop", "run_max", "start_by", "tasks_max"}
 
 
 def hide_private_modules(module: griffe.Module) -> None:
@@ -25,6 +27,14 @@ def is_break(found: griffe.Breakage) -> bool:
     # Users name what these packages export. Only Celery and Django call its members.
     if found.obj.path.startswith(("taskstore.celery.", "taskstore.django.")):
         return found.obj.path.rpartition(".")[0] in PUBLIC
+    if found.kind is griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT and found.old_value.name in RENAMED:
+        return False
+    # No caller sees the name of `**options`.
+    if found.kind is griffe.BreakageKind.PARAMETER_REMOVED and isinstance(found.obj, griffe.Function):
+        kinds = {parameter.kind for parameter in found.obj.parameters}
+        return not (
+            found.old_value.kind is griffe.ParameterKind.var_keyword and found.old_value.kind in kinds
+        )
     return (found.obj.name, found.kind) not in EQUIVALENT
 
 

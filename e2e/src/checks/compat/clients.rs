@@ -46,6 +46,8 @@ const TYPESCRIPT_PROGRAMS: &str = "test/compat-workflows.test.ts";
 const GO_PROGRAMS: &str = "compat_workflows_test.go";
 /// It calls unexported functions, whose signatures may change. So today's version replaces it.
 const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
+/// It compares private tables with the store's fields.
+const PYTHON_PRIVATE_TESTS: &str = "test_protocol.py";
 const GO_FIXTURE: &str = "devstore";
 
 /// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
@@ -108,6 +110,8 @@ impl Today {
             ["src", "pyproject.toml"].contains(&name)
         })
         .await?;
+        let tests = format!("{PYTHON}/tests");
+        update(root, &tests, |name| name == PYTHON_PRIVATE_TESTS).await?;
         let mut tests = self.pytest(root, PYTHON)?;
         if self.is_sample {
             return pytest(tests.args(PYTHON_SAMPLE)).await;

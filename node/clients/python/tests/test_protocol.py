@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from taskstore import GroupLimits, QueueRules, QueueStats, Record, Task
+from taskstore.protocol.names import earlier_name
 from taskstore.task import TaskOptions
 from taskstore.v1 import LENGTHS, STARTS
 
@@ -36,7 +37,13 @@ def test_every_field_of_the_store_has_its_option(
     with urllib.request.urlopen(f"http://{member.endpoint}/v1/openapi.json") as response:
         fields = json.load(response)["components"]["schemas"][message]["properties"].keys()
     names = {field: name for name, field in (LENGTHS | STARTS).items()}
-    assert {names.get(field, field) for field in fields} == set(known.__annotations__) | others
+    options = {names.get(field, field) for field in fields}
+    assert set(map(one_name, options)) == set(map(one_name, known.__annotations__)) | others
+
+
+def one_name(name: str) -> str:
+    """Requests and options have both the standard and the earlier name of a field."""
+    return earlier_name(name.removesuffix("_ms"))
 
 
 def test_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
