@@ -30,7 +30,8 @@ const OTHER_ROWS: [&str; 4] = [
 const NOTES: &str = "
 A returned object stores each value under its earlier name, so that is what `dataclasses.asdict`, a spread and
 `JSON.stringify` show. The `settings` of a queue or group have only today's names. In Go, its method `Config` returns
-them.
+them. Editors and type checkers show earlier names as deprecated, except that Python's keyword arguments and dictionary
+keys say so only in their docstrings.
 ";
 /// Fields that are an option or attribute in no client, or only in some.
 const NOT_IN_PYTHON: [&str; 2] = ["bytes_max", "has_rules"];

@@ -96,7 +96,7 @@ class QueueOperations(BaseClient):
         ]
 
     @Operation
-    def set_queue(self, name: str, **settings: Unpack[QueueSettings]) -> Flow[Queue]:
+    def set_queue(self, name: str, **rules: Unpack[QueueSettings]) -> Flow[Queue]:
         """Update the given queue settings and keep the others. 0 restores a default.
 
         `max_length` and `max_bytes` limit the queue's unfinished tasks. A create that would exceed them
@@ -104,7 +104,7 @@ class QueueOperations(BaseClient):
         """
         path = f"/queues/{quote(name, safe='')}"
         before = (yield from self._get(path))["rules"]
-        return Queue.read((yield from self._put(path, {**before, **to_fields(settings)})))
+        return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
 
     @Operation
     def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
