@@ -1,6 +1,7 @@
 //! The HTTP client for S3, Google Cloud Storage and Azure. TLS uses ring and trusts the public CAs and those of the
 //! destination. Every wait has a timeout.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,6 +16,7 @@ use reqwest::redirect::Policy;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
+use verifier::{Verifier, Verify};
 
 use crate::error::Error;
 use crate::error::classify::Redirect;
@@ -34,22 +36,30 @@ impl Connector {
     pub fn new(ca_pem: Option<&str>) -> Result<Connector, Error> {
         let mut roots = RootCertStore::empty();
         roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        let mut trusted = Vec::new();
         if let Some(pem) = ca_pem {
             let invalid = |reason: String| Error::invalid("ca_pem", reason);
-            let own = CertificateDer::pem_slice_iter(pem.as_bytes())
+            trusted = CertificateDer::pem_slice_iter(pem.as_bytes())
                 .collect::<Result<Vec<_>, _>>()
                 .map_err(|error| invalid(format!("cannot be read: {error}")))?;
             // A system bundle may contain a CA that rustls rejects.
-            let (added, _) = roots.add_parsable_certificates(own);
+            let (added, _) = roots.add_parsable_certificates(trusted.iter().cloned());
             if added == 0 {
                 return Err(invalid("contains no CA certificate".into()));
             }
         }
         let provider = taskstore_wire::tls::crypto_provider();
+        let verifier = Verifier {
+            verify: Verify::Full,
+            roots,
+            trusted,
+            algorithms: provider.signature_verification_algorithms,
+        };
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::invalid("ca_pem", error.to_string()))?
-            .with_root_certificates(roots)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
         Ok(Connector(tls))
     }

@@ -7,7 +7,6 @@ mod inspect;
 mod table;
 mod tls;
 pub mod url;
-mod verifier;
 
 use std::time::Duration;
 

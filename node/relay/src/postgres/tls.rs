@@ -8,8 +8,9 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
+pub use verifier::Verify;
+use verifier::{Verifier, public_key};
 
-use super::verifier::{Verifier, public_key};
 use crate::error::UrlError;
 
 #[derive(Debug, Default)]
@@ -18,16 +19,6 @@ pub struct Tls {
     pub root: Option<PathBuf>,
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
-}
-
-/// What the client checks in the server's certificate.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Verify {
-    Nothing,
-    Ca,
-    /// The CA and the host name.
-    #[default]
-    Full,
 }
 
 impl Tls {

@@ -1,5 +1,6 @@
-//! Verifies the server's certificate. Like libpq, and unlike rustls, it accepts what the commands in PostgreSQL's manual
-//! produce: self-signed certificates, X.509 version 1, and a host name in the common name.
+//! Verifies the certificates of servers that users run: object stores, OIDC providers and PostgreSQL. Like curl and
+//! libpq, and unlike rustls, it accepts what plain `openssl` commands produce: self-signed certificates, X.509 version
+//! 1, and a host name in the common name.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -13,13 +14,21 @@ use webpki::RawPublicKeyEntity;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::x509::X509Version;
 
-use super::tls::Verify;
+/// What the client checks in the server's certificate.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Verify {
+    Nothing,
+    Ca,
+    /// The CA and the host name.
+    #[default]
+    Full,
+}
 
 #[derive(Debug)]
 pub struct Verifier {
     pub verify: Verify,
     pub roots: RootCertStore,
-    /// The certificates in `sslrootcert`. Empty with the public CAs, for which only the rules of rustls apply.
+    /// The user's certificates. Without any, only the rules of rustls apply.
     pub trusted: Vec<CertificateDer<'static>>,
     pub algorithms: WebPkiSupportedAlgorithms,
 }
