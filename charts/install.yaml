@@ -475,8 +475,18 @@ spec:
                         maxLength: 65536
                         minLength: 1
                         type: string
+                      extraAudiences:
+                        description: |-
+                          Other accepted audiences, at most 8, such as the client ID of the CLI. Requires feature level 10. Optional.
+                          Mutable.
+                        items:
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        maxItems: 8
+                        type: array
                       groupsClaim:
-                        description: Claim with the user's groups. Defaults to `groups`. Mutable.
+                        description: Top-level claim with the user's groups. Defaults to `groups`. Mutable.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -486,7 +496,7 @@ spec:
                         pattern: ^https://[^\s/?#@][^\s?#@]*$
                         type: string
                       usernameClaim:
-                        description: Claim with the user's name. Defaults to `email`, which also requires `email_verified`. Mutable.
+                        description: Top-level claim with the user's name. Defaults to `email`, which also requires `email_verified`. Mutable.
                         maxLength: 253
                         minLength: 1
                         type: string

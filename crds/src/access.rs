@@ -50,17 +50,23 @@ pub struct OidcProvider {
     #[schemars(length(min = 1, max = 253))]
     pub audience: String,
 
+    /// Other accepted audiences, at most 8, such as the client ID of the CLI. Requires feature level 10. Optional.
+    /// Mutable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
+    pub extra_audiences: Vec<String>,
+
     /// PEM bundle of CAs to trust in addition to the public ones, at most 64 KiB. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 65536))]
     pub ca_bundle: Option<String>,
 
-    /// Claim with the user's name. Defaults to `email`, which also requires `email_verified`. Mutable.
+    /// Top-level claim with the user's name. Defaults to `email`, which also requires `email_verified`. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub username_claim: Option<String>,
 
-    /// Claim with the user's groups. Defaults to `groups`. Mutable.
+    /// Top-level claim with the user's groups. Defaults to `groups`. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub groups_claim: Option<String>,

@@ -74,7 +74,10 @@ pub const WAIT_MS_MAX: u64 = CLAIM_WAIT_MS_MAX;
 pub const CALL_MS_MAX: u64 = 10_000;
 /// How long a member may keep serving after a shutdown signal.
 pub const SHUTDOWN_DELAY_MS_MAX: u64 = 600_000;
-pub const REQUEST_HEADER_BYTES_MAX: usize = 16 << 10;
+/// A sign-in proxy sends a user's groups in the token, in its cookie and in a header, and a token may have 200 of them.
+pub const REQUEST_HEADER_BYTES_MAX: usize = 64 << 10;
+/// Over HTTP/2, where one byte can repeat a header. hyper allows 100 over HTTP/1.
+pub const REQUEST_HEADERS_MAX: usize = 512;
 /// Concurrent requests per client connection.
 pub const CONNECTION_REQUESTS_MAX: u32 = 1_024;
 pub const HEALTH_CONNECTIONS_MAX: usize = 64;
@@ -278,6 +281,7 @@ pub const ACCESS_RULES_MAX: usize = 256;
 pub const ACCESS_ENTRIES_MAX: usize = 64;
 /// The name of an OIDC user, and each setting of the provider but its CAs.
 pub const OIDC_NAME_BYTES_MAX: usize = 253;
+pub const OIDC_EXTRA_AUDIENCES_MAX: usize = 8;
 pub const OIDC_CA_BYTES_MAX: usize = 64 << 10;
 /// Size of a token issuer's key set.
 pub const ISSUER_KEYS_BYTES_MAX: usize = 64 << 10;

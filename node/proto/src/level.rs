@@ -158,4 +158,5 @@ features! {
     10 WorkflowActions       "Any cancel takes a dead-lettered step, and nothing runs a pending cleanup step early.";
     10 WorkflowStatus        "Responses have a workflow's status, and say what an action left of a workflow.";
     10 PinnedGroupPeriods    "A group's own rate limit keeps its period. Before, it followed changes of the queue's.";
+    10 ExtraAudiences        "An OIDC provider can have several audiences.";
 }

@@ -1421,6 +1421,9 @@ pub struct OidcProvider {
     /// Empty means `groups`.
     #[prost(string, tag = "5")]
     pub groups_claim: ::prost::alloc::string::String,
+    /// Other accepted audiences. From feature level 10 on.
+    #[prost(string, repeated, tag = "6")]
+    pub extra_audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for OidcProvider {
     const NAME: &'static str = "OidcProvider";

@@ -131,6 +131,12 @@ impl Problem {
         Problem::for_field(Reason::InvalidField, field.into(), bound.into())
     }
 
+    /// Appends a likely cause or a remedy.
+    pub fn with_hint(mut self, hint: &str) -> Problem {
+        self.detail = shortened(format!("{}; {hint}", self.detail), DETAIL_BYTES_MAX);
+        self
+    }
+
     pub fn malformed(field: impl Into<String>, cause: impl Display) -> Problem {
         Problem::field(field, format!("is malformed: {cause}"))
     }

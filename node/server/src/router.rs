@@ -8,7 +8,7 @@ use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue, Method, Version};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Version};
 use http_body::Body as _;
 use http_body_util::BodyExt;
 use taskstore_wire::{INCARNATION_HEADER, frames};
@@ -95,12 +95,10 @@ impl ClientPort {
         if is_http1 && (facts.is_stopping || connection.stop.is_cancelled()) {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        // hyper adds the length of a body that it sends.
-        if let Some(length) = response
-            .body()
-            .size_hint()
-            .exact()
-            .filter(|_| is_head || !is_http1)
+        // hyper adds the length of a body that it sends. A 304 may have only the length that a 200 would have.
+        if (is_head || !is_http1)
+            && response.status() != StatusCode::NOT_MODIFIED
+            && let Some(length) = response.body().size_hint().exact()
         {
             response.headers_mut().insert(CONTENT_LENGTH, length.into());
         }
@@ -129,7 +127,7 @@ impl ClientPort {
             Target::Sqs => sqs::priority(request.headers()),
             _ => operation.map_or(Priority::Normal, |it| it.priority),
         };
-        let head_bytes = body::head_bytes(request.headers());
+        let head_bytes = body::head_bytes(request.uri(), request.headers());
         let has_small_response = operation.is_some_and(|it| it.has_small_response);
         let admitted = self.responses.admit(has_small_response, &connection);
         let client = Some(&connection.client.usage);

@@ -21,6 +21,7 @@ pub fn message(cluster: &TaskStoreCluster, issuer: Option<&Issuer>) -> Option<v1
         oidc: access.oidc.clone().map(|oidc| v1::OidcProvider {
             issuer: oidc.issuer,
             audience: oidc.audience,
+            extra_audiences: oidc.extra_audiences,
             ca_bundle: oidc.ca_bundle.unwrap_or_default(),
             username_claim: oidc.username_claim.unwrap_or_default(),
             groups_claim: oidc.groups_claim.unwrap_or_default(),

@@ -107,9 +107,9 @@ described_enum! {
              {level} until every member runs a newer image",
         ));
 
-        NeedsLevel { level: Level, needed: Level } => (Reason::RulesTooEarly, format!(
-            "spec.access is not applied yet: oidc, Monitor and namespace patterns need feature level {needed}, and the \
-             store is at {level}; it keeps its previous rules, or stays open if it had none",
+        NeedsLevel { fields: &'static str, level: Level, needed: Level } => (Reason::RulesTooEarly, format!(
+            "spec.access is not applied yet: {fields} need feature level {needed}, and the store is at {level}; it \
+             keeps its previous rules, or stays open if it had none",
         ));
 
         Rejected(message: String) => (Reason::RulesRefused, format!(

@@ -307,6 +307,13 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
                 access.audiences = audiences;
             });
         }
+        ["oidc", "for", audience, extra @ ..] => {
+            let oidc = serde_json::json!({
+                "issuer": "https://id.example.com", "audience": audience, "extraAudiences": extra,
+            });
+            let oidc = serde_json::from_value(oidc).expect("a provider");
+            world.edit(|cluster| cluster.spec.access.get_or_insert_default().oidc = oidc);
+        }
         ["take", "tokens", "of", secret] => {
             let secret = (*secret).to_owned();
             world.edit(|cluster| {

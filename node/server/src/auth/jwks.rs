@@ -61,6 +61,13 @@ enum Curve {
 
 struct Base64Url(Vec<u8>);
 
+impl Base64Url {
+    /// ring rejects leading zeros, and Java adds one as a sign.
+    fn as_number(&self) -> &[u8] {
+        &self.0[self.0.iter().take_while(|byte| **byte == 0).count()..]
+    }
+}
+
 impl<'de> Deserialize<'de> for Base64Url {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Base64Url, D::Error> {
         let text = String::deserialize(from)?;
@@ -78,6 +85,12 @@ pub fn read(set: &str) -> Vec<Key> {
 }
 
 impl Key {
+    /// Empty if the key has none.
+    pub fn id(&self) -> &str {
+        &self.kid
+    }
+
+    /// Ids are optional on both sides, so they count only if the key and the token each have one.
     pub fn matches(&self, algorithm: Algorithm, id: &str) -> bool {
         let own = match &self.params {
             KeyParams::Rsa { .. } => Algorithm::Rs256,
@@ -87,13 +100,16 @@ impl Key {
                 Curve::P521 => Algorithm::Es512,
             },
         };
-        own == algorithm && self.kid == id
+        own == algorithm && (self.kid == id || self.kid.is_empty() || id.is_empty())
     }
 
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
         match &self.params {
             KeyParams::Rsa { n, e } => {
-                let key = RsaPublicKeyComponents { n: &n.0, e: &e.0 };
+                let key = RsaPublicKeyComponents {
+                    n: n.as_number(),
+                    e: e.as_number(),
+                };
                 key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
                     .is_ok()
             }

@@ -26,6 +26,7 @@ pub enum TokenError {
     NotServiceAccount,
     NoUsername,
     UnverifiedEmail,
+    NoEmailVerified,
 }
 
 impl From<TokenError> for Problem {
@@ -51,6 +52,9 @@ impl From<TokenError> for Problem {
                 "its username claim is missing, or is not a short text; check the requested scopes and oidc.usernameClaim"
             }
             TokenError::UnverifiedEmail => "its email address is not verified",
+            TokenError::NoEmailVerified => {
+                "it has no email_verified claim; set oidc.usernameClaim to a claim that users cannot change"
+            }
         };
         Problem::new(Reason::TokenInvalid, format!("invalid token: {cause}"))
     }
@@ -114,6 +118,11 @@ impl Jwt<'_> {
         &self.claims.iss
     }
 
+    /// Returns a top-level claim, other than those that `verify` checks.
+    pub fn claim(&self, name: &str) -> Option<&Value> {
+        self.claims.others.get(name).filter(|it| !it.is_null())
+    }
+
     /// `keys` must be those of the token's issuer, each with the time until which it is valid.
     pub fn verify<'k>(
         self,
@@ -127,14 +136,17 @@ impl Jwt<'_> {
             header,
             claims,
         } = self;
-        let mut known = keys
-            .filter(|(key, _)| key.matches(header.alg, &header.kid))
-            .peekable();
-        if known.peek().is_none() {
-            return Err(TokenError::UnknownKey(header.kid.clone()));
-        }
-        let signer = known.find(|(key, _)| key.verify(signed.as_bytes(), &signature));
-        let (_, until_ms) = signer.ok_or(TokenError::BadSignature)?;
+        let keys = Vec::from_iter(keys.filter(|(key, _)| key.matches(header.alg, &header.kid)));
+        let signer = keys
+            .iter()
+            .find(|(key, _)| key.verify(signed.as_bytes(), &signature));
+        let Some(&(_, until_ms)) = signer else {
+            let is_known = keys.iter().any(|(key, _)| key.id() == header.kid);
+            return Err(match is_known {
+                true => TokenError::BadSignature,
+                false => TokenError::UnknownKey(header.kid),
+            });
+        };
 
         let audiences = match claims.aud {
             Some(Audience::One(one)) => vec![one],
@@ -147,11 +159,17 @@ impl Jwt<'_> {
         let ms = |seconds: f64| (seconds * 1_000.0) as u64;
         let expires_ms = claims.exp.map(ms).ok_or(TokenError::NoExpiry)?;
         let not_before_ms = claims.nbf.or(claims.iat).map_or(now_ms, ms);
-        if expires_ms.saturating_sub(not_before_ms) > TOKEN_LIFE_MS_MAX {
-            return Err(TokenError::LifetimeTooLong);
-        }
-        if not_before_ms > now_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) {
+        let latest_start_ms = now_ms.saturating_add(TOKEN_CLOCKS_MS_MAX);
+        if not_before_ms > latest_start_ms {
             return Err(TokenError::NotYetValid);
+        }
+        // Some providers backdate `nbf`, to allow for clock skew.
+        let start_ms = claims
+            .iat
+            .map_or(0, ms)
+            .clamp(not_before_ms, latest_start_ms);
+        if expires_ms.saturating_sub(start_ms) > TOKEN_LIFE_MS_MAX {
+            return Err(TokenError::LifetimeTooLong);
         }
         check_expiry(expires_ms, now_ms)?;
 

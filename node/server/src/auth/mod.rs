@@ -37,6 +37,14 @@ pub struct Credentials {
     pub certificate: Option<String>,
 }
 
+impl Credentials {
+    /// Returns a hint for a denial, if these credentials may have been denied because they name no groups.
+    pub fn denial_hint(&self, rules: &AccessRow) -> Option<String> {
+        let token = Jwt::parse(&self.token.as_ref()?.text).ok()?;
+        oidc::missing_groups(&token, rules)
+    }
+}
+
 /// A bearer token. Members compare and cache it by its hash.
 #[derive(Clone)]
 pub struct Token {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
-use http::HeaderMap;
+use http::{HeaderMap, Uri};
 use http_body::Body as _;
 use http_body_util::BodyExt;
 use taskstore_wire::frames::HEAD_BYTES;
@@ -22,13 +22,20 @@ use service::pool::{CALL_BYTES, Permit, Pool, Priority, REQUEST_COPIES};
 pub const ARRIVAL_TIMEOUT: Duration = Duration::from_millis(CALL_MS_MAX);
 /// A call, plus its HTTP request and stream.
 pub const UNARY_BYTES: usize = 2 * CALL_BYTES;
+/// `UNARY_BYTES` covers a path and headers of this size.
+const USUAL_HEAD_BYTES: usize = 1 << 10;
+const HEADER_OVERHEAD_BYTES: usize = 64;
 const RETRY_MS: u64 = 1_000;
 /// Must be free for a discard to start. This counts as large, so the last of the pool is left to settles.
 const DISCARD_BYTES: usize = (64 << 10) + 1;
 
-/// What a request needs besides its body.
-pub fn head_bytes(headers: &HeaderMap) -> usize {
-    UNARY_BYTES + headers.values().map(|value| value.len()).sum::<usize>()
+/// What a request needs besides its body. Tokens and queries are copied once.
+pub fn head_bytes(uri: &Uri, headers: &HeaderMap) -> usize {
+    let target = uri.path_and_query().map_or(0, |it| it.as_str().len());
+    let fields = headers
+        .iter()
+        .map(|(name, value)| HEADER_OVERHEAD_BYTES + name.as_str().len() + value.len());
+    UNARY_BYTES + 2 * (target + fields.sum::<usize>()).saturating_sub(USUAL_HEAD_BYTES)
 }
 
 pub fn too_slow(what: &str) -> Problem {
@@ -134,4 +141,24 @@ pub async fn discard(mut body: Body, is_http1: bool, pool: &Arc<Pool>) {
     let _permit = (!is_http1).then(|| pool.permit(None).force(UNARY_BYTES));
     let read = async { while let Some(Ok(_)) = body.frame().await {} };
     let _ = timeout(ARRIVAL_TIMEOUT, read).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use http::header::{AUTHORIZATION, COOKIE};
+
+    use super::*;
+
+    #[test]
+    fn a_head_is_charged_for_its_target_its_values_and_each_header() {
+        let (short, text) = (Uri::from_static("/v1/queues"), "a".repeat(60_000));
+        let usual = HeaderMap::from_iter([(AUTHORIZATION, 1.into())]);
+        assert_eq!(head_bytes(&short, &usual), UNARY_BYTES);
+        let large = HeaderMap::from_iter([(AUTHORIZATION, text.parse().unwrap())]);
+        let many = HeaderMap::from_iter(vec![(COOKIE, 1.into()); 500]);
+        let long = format!("/?{text}").parse().unwrap();
+        for (uri, headers) in [(&short, large), (&short, many), (&long, usual)] {
+            assert!(head_bytes(uri, &headers) > 60_000);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http::Version;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
 use super::head_timer::HeadTimer;
@@ -15,6 +15,11 @@ use super::head_timer::HeadTimer;
 /// Larger writes bypass the buffer.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
 const IDLE_BUFFER_BYTES: usize = 2 << 10;
+/// hyper doubles its buffer whenever a read fills it, and keeps it. With this limit, only large headers take it beyond
+/// 32 KiB.
+const HTTP1_READ_BYTES_MAX: u64 = (32 << 10) - 1;
+/// h2 decodes all that it can read before it returns a request, and headers can take 70 times their size on the wire.
+const HEADER_BURST_BYTES: usize = 32 << 10;
 
 /// Clones share the stream.
 pub struct Coalescing<S>(Arc<Mutex<Inner<S>>>);
@@ -71,6 +76,11 @@ impl<S> Coalescing<S> {
         self.lock().head_timer.set_serving(is_serving);
     }
 
+    /// For HTTP/2: reads pause after a burst of headers, until this reports that their requests have been taken.
+    pub fn resume_headers(&self) {
+        self.lock().head_timer.header_bytes = 0;
+    }
+
     fn lock(&self) -> MutexGuard<'_, Inner<S>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -121,8 +131,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
             buffer.put_slice(&inner.unread.split_to(length));
             return Poll::Ready(Ok(()));
         }
+        if inner.head_timer.header_bytes >= HEADER_BURST_BYTES {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let bytes_max = match inner.head_timer.is_http1() {
+            true => HTTP1_READ_BYTES_MAX,
+            false => u64::MAX,
+        };
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut inner.stream).poll_read(cx, buffer))?;
+        ready!(Pin::new(&mut (&mut inner.stream).take(bytes_max)).poll_read(cx, buffer))?;
         let now = Instant::now();
         inner.last_read_at = now;
         inner.head_timer.read(&buffer.filled()[before..], now);
@@ -180,9 +198,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
 mod tests {
     use std::time::Duration;
 
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use futures::FutureExt;
+    use tokio::io::AsyncWriteExt;
 
     use super::*;
+    use crate::net::preface::HTTP2_PREFACE;
+
+    #[tokio::test]
+    async fn reads_are_short_over_http1_and_pause_after_http2_headers() {
+        let headers = [&[0, 0x80, 0, 1, 4, 0, 0, 0, 1][..], &[7; 0x8000]].concat();
+        let mut buffer = vec![0; 1 << 20];
+        let (near, mut far) = tokio::io::duplex(1 << 20);
+        far.write_all(&headers).await.unwrap();
+        let mut stream = Coalescing::new(near, Bytes::new(), Version::HTTP_11);
+        assert!(stream.read(&mut buffer).await.unwrap() < 32 << 10);
+
+        let (near, mut far) = tokio::io::duplex(1 << 20);
+        far.write_all(HTTP2_PREFACE).await.unwrap();
+        far.write_all(&headers).await.unwrap();
+        let mut stream = Coalescing::new(near, Bytes::new(), Version::HTTP_2);
+        assert!(stream.read(&mut buffer).await.unwrap() > headers.len());
+        far.write_all(&headers).await.unwrap();
+        assert!(stream.read(&mut buffer).now_or_never().is_none());
+        stream.resume_headers();
+        assert_eq!(stream.read(&mut buffer).await.unwrap(), headers.len());
+    }
 
     #[tokio::test]
     async fn small_writes_are_buffered_and_large_ones_are_not() {

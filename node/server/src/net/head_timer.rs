@@ -13,6 +13,8 @@ const END_HEADERS: u8 = 4;
 pub struct HeadTimer {
     since: Option<Instant>,
     protocol: Protocol,
+    /// The HTTP/2 header bytes that have arrived since this was last reset.
+    pub header_bytes: usize,
 }
 
 enum Protocol {
@@ -32,6 +34,7 @@ impl HeadTimer {
         HeadTimer {
             since: None,
             protocol: Protocol::Http1 { is_serving: false },
+            header_bytes: 0,
         }
     }
 
@@ -44,7 +47,12 @@ impl HeadTimer {
         HeadTimer {
             since: None,
             protocol: Protocol::Http2(preface),
+            header_bytes: 0,
         }
+    }
+
+    pub fn is_http1(&self) -> bool {
+        matches!(self.protocol, Protocol::Http1 { .. })
     }
 
     /// When the incomplete headers began, if there are any.
@@ -79,6 +87,7 @@ impl HeadTimer {
                 frame.head_bytes = 0;
             }
             if let [_, _, _, HEADERS | CONTINUATION, flags, ..] = frame.head {
+                self.header_bytes += skipped;
                 let has_ended = is_complete && flags & END_HEADERS != 0;
                 self.since = (!has_ended).then(|| self.since.unwrap_or(now));
             }

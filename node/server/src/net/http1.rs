@@ -18,10 +18,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::coalesce::Coalescing;
 use super::connection::ConnectionState;
 use super::handler::Handler;
+use limits::REQUEST_HEADER_BYTES_MAX;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
-/// Must be large enough for the headers. A connection keeps its buffer after a large body.
-const BUFFER_BYTES: usize = 32 << 10;
 
 /// Serves until the client disconnects, or until the last response after `state.stop`.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
@@ -40,7 +39,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     let connection = Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
-        .max_buf_size(BUFFER_BYTES)
+        .max_buf_size(REQUEST_HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(stream.clone()), service);
     let mut connection = pin!(connection);
     let mut stopped = pin!(until_quiet(state.stop.cancelled()).fuse());

@@ -50,9 +50,15 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     if level < needed {
         return Some(AccessState::TooEarly { level, needed });
     }
-    let needed = Feature::ExtendedAccess.level();
-    if level < needed && draft.cluster.spec.access.as_ref().is_some_and(is_extended) {
-        return Some(AccessState::NeedsLevel { level, needed });
+    if let Some((feature, fields)) = draft.cluster.spec.access.as_ref().and_then(newest_feature)
+        && !level.has(feature)
+    {
+        let needed = feature.level();
+        return Some(AccessState::NeedsLevel {
+            fields,
+            level,
+            needed,
+        });
     }
     let waits_for = without_token(draft, leader);
     if !waits_for.is_empty() {
@@ -88,13 +94,22 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     })
 }
 
-/// An older member would silently ignore `oidc`.
-fn is_extended(access: &Access) -> bool {
+/// Returns the newest feature that the spec uses, and its fields. An older member would silently ignore them.
+fn newest_feature(access: &Access) -> Option<(Feature, &'static str)> {
     let is_new = |rule: &AccessRule| {
         rule.may.contains(&Permission::Monitor)
             || rule.namespaces.iter().any(|it| it.ends_with('*'))
     };
-    access.oidc.is_some() || access.rules.iter().any(is_new)
+    match &access.oidc {
+        Some(oidc) if !oidc.extra_audiences.is_empty() => {
+            Some((Feature::ExtraAudiences, "oidc.extraAudiences"))
+        }
+        None if !access.rules.iter().any(is_new) => None,
+        _ => Some((
+            Feature::ExtendedAccess,
+            "oidc, Monitor and namespace patterns",
+        )),
+    }
 }
 
 /// Returns the members whose app containers have no token with an accepted audience. Pods of removed members are

@@ -80,6 +80,7 @@ pub fn feature_level_max(pod: &Pod) -> u32 {
         Some("ruled") => 5,
         Some("sealable") => 6,
         Some("budgeted") => 7,
+        Some("oidc") => 9,
         _ => 1,
     }
 }

@@ -126,7 +126,7 @@ async fn every_claim_of_an_id_token_is_verified() {
         ("nbf", json!(now + 600), "not valid yet"),
         ("email_verified", json!(false), "not verified"),
         ("email_verified", json!("false"), "not verified"),
-        ("email_verified", json!(null), "not verified"),
+        ("email_verified", json!(null), "no email_verified claim"),
         ("email", json!(null), "username claim"),
         ("email", json!("a\nb"), "username claim"),
         ("email", json!("a".repeat(254)), "username claim"),

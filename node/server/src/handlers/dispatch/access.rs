@@ -96,10 +96,22 @@ impl Dispatcher {
     pub fn authorize(&self, permission: Permission, scope: Scope) -> ApiResult<()> {
         if let Some((row, caller)) = self.caller()? {
             let checked = row.access.check(&caller, permission, scope);
-            let checked = checked.map_err(|denial| Problem::from(Rejection::NotAllowed(denial)));
+            let checked =
+                checked.map_err(|denial| self.explain_denial(Rejection::NotAllowed(denial).into()));
             checked.inspect_err(|problem| self.log_denial(problem, None))?;
         }
         Ok(())
+    }
+
+    /// Returns other errors unchanged.
+    pub(super) fn explain_denial(&self, problem: Problem) -> Problem {
+        if problem.reason == Reason::NotAllowed
+            && let (Some(credentials), Some(rules)) = (&self.credentials, self.rules())
+            && let Some(hint) = credentials.denial_hint(&rules)
+        {
+            return problem.with_hint(&hint);
+        }
+        problem
     }
 
     pub(super) fn rules(&self) -> Option<Arc<AccessRow>> {

@@ -221,6 +221,7 @@ impl Dispatcher {
                 }),
                 Err(problem) => Err(problem),
             };
+            let result = result.map_err(|problem| self.explain_denial(problem));
             if let Some(audit) = audit {
                 audit.finish(result.as_ref().err());
             }

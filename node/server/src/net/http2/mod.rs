@@ -17,6 +17,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use h2::server::Builder;
 use h2::{Ping, PingPong, Reason};
+use http::{Response, StatusCode};
 use taskstore_wire::frames;
 use taskstore_wire::quiet::{Branch, until_quiet};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -28,7 +29,7 @@ use super::coalesce::Coalescing;
 use super::connection::ConnectionState;
 use super::handler::Handler;
 use crate::protocol;
-use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
+use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX, REQUEST_HEADERS_MAX};
 
 /// With the default of 64 KiB, a 1 MiB payload would take sixteen round trips.
 pub const STREAM_WINDOW_BYTES: u32 = 2 << 20;
@@ -74,10 +75,18 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
             return Poll::Ready(Err(error));
         }
         let ended = socket.poll(cx, |cx| {
+            stream.resume_headers();
             while let Poll::Ready(accepted) = connection.poll_accept(cx) {
-                let Some((request, reply)) = accepted.transpose()? else {
+                let Some((request, mut reply)) = accepted.transpose()? else {
                     return Poll::Ready(Ok(()));
                 };
+                if request.headers().len() > REQUEST_HEADERS_MAX {
+                    let mut response = Response::new(());
+                    *response.status_mut() = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+                    // Fails only if the stream was reset.
+                    let _ = reply.send_response(response, true);
+                    continue;
+                }
                 let placement = Placement::of(request.uri().path());
                 let mut request = RequestBody::wrap(request);
                 request.extensions_mut().insert(state.clone());

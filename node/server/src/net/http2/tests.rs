@@ -45,6 +45,30 @@ async fn bodies_larger_than_the_windows_arrive_whole() {
 }
 
 #[tokio::test]
+async fn headers_are_limited_in_size_and_number() {
+    let mut client = Client::connect(route(get(|| async {}))).await;
+    for (count, bytes, status) in [
+        (1, 63 << 10, 200),
+        (1, 64 << 10, 431),
+        (REQUEST_HEADERS_MAX, 1, 200),
+        (REQUEST_HEADERS_MAX + 1, 1, 431),
+    ] {
+        let mut request = request("GET");
+        for _ in 0..count {
+            request
+                .headers_mut()
+                .append("cookie", "a".repeat(bytes).parse().unwrap());
+        }
+        let (response, _open) = client.send(request).await;
+        assert_eq!(
+            response.await.unwrap().status(),
+            status,
+            "{count} of {bytes}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn small_requests_return_their_flow_control_credit() {
     let mut client = Client::connect(route(post(|_: Bytes| async {}))).await;
     let small = Bytes::from(vec![7; 2_000]);

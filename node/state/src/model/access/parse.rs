@@ -8,7 +8,7 @@ use crate::model::{
 };
 use limits::{
     ACCESS_ENTRIES_MAX, ACCESS_RULES_MAX, ISSUER_KEYS_BYTES_MAX, OIDC_CA_BYTES_MAX,
-    OIDC_NAME_BYTES_MAX,
+    OIDC_EXTRA_AUDIENCES_MAX, OIDC_NAME_BYTES_MAX,
 };
 
 type Parsed<T> = Result<T, Malformed>;
@@ -67,9 +67,17 @@ fn parse_oidc(oidc: &v1::OidcProvider) -> Parsed<OidcProvider> {
             format!("must be PEM certificates of at most {OIDC_CA_BYTES_MAX} bytes"),
         );
     }
+    if oidc.extra_audiences.len() > OIDC_EXTRA_AUDIENCES_MAX {
+        let constraint = format!("must have at most {OIDC_EXTRA_AUDIENCES_MAX} entries");
+        return invalid("oidc.extraAudiences", constraint);
+    }
+    let extra_audiences = oidc.extra_audiences.iter().enumerate();
+    let extra_audiences =
+        extra_audiences.map(|(at, it)| setting(&format!("oidc.extraAudiences[{at}]"), it, ""));
     Ok(OidcProvider {
         issuer: setting("oidc.issuer", &oidc.issuer, "")?,
         audience: setting("oidc.audience", &oidc.audience, "")?,
+        extra_audiences: extra_audiences.collect::<Parsed<_>>()?,
         ca_bundle: ca_bundle.cloned(),
         username_claim: setting("oidc.usernameClaim", &oidc.username_claim, "email")?,
         groups_claim: setting("oidc.groupsClaim", &oidc.groups_claim, "groups")?,
@@ -179,6 +187,24 @@ fn invalid<T>(field: &str, constraint: impl std::fmt::Display) -> Parsed<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn extra_audiences_are_limited() {
+        let parse = |texts: &[&str]| {
+            let oidc = v1::OidcProvider {
+                issuer: "https://id.test".into(),
+                audience: "ui".into(),
+                extra_audiences: texts.iter().map(ToString::to_string).collect(),
+                ..Default::default()
+            };
+            parse_oidc(&oidc).map(drop).map_err(|malformed| malformed.0)
+        };
+        assert_eq!(parse(&["cli"; 8]), Ok(()));
+        let expected = "oidc.extraAudiences must have at most 8 entries";
+        assert_eq!(parse(&["cli"; 9]), Err(expected.into()));
+        let expected = "oidc.extraAudiences[1] must be 1 to 253 bytes";
+        assert_eq!(parse(&["cli", ""]), Err(expected.into()));
+    }
 
     #[test]
     fn rule_errors_name_the_invalid_field() {

@@ -28,6 +28,9 @@ pub struct AccessRow {
 pub struct OidcProvider {
     pub issuer: String,
     pub audience: String,
+    /// `StoredIssuers` stores these, so that the encoding of feature level 9 stays the same.
+    #[serde(skip)]
+    pub extra_audiences: Vec<String>,
     pub ca_bundle: Option<String>,
     pub username_claim: String,
     pub groups_claim: String,
@@ -49,6 +52,7 @@ enum StoredIssuers {
     None,
     Kubernetes(Issuer),
     WithOidc(Option<Issuer>, OidcProvider),
+    WithExtraAudiences(Option<Issuer>, OidcProvider, Vec<String>),
 }
 
 impl From<AccessRow> for StoredRow {
@@ -59,7 +63,10 @@ impl From<AccessRow> for StoredRow {
             issuers: match (row.issuer, row.oidc) {
                 (None, None) => StoredIssuers::None,
                 (Some(issuer), None) => StoredIssuers::Kubernetes(issuer),
-                (issuer, Some(oidc)) => StoredIssuers::WithOidc(issuer, oidc),
+                (issuer, Some(mut oidc)) => match std::mem::take(&mut oidc.extra_audiences) {
+                    extra if extra.is_empty() => StoredIssuers::WithOidc(issuer, oidc),
+                    extra => StoredIssuers::WithExtraAudiences(issuer, oidc, extra),
+                },
             },
             replaced: row.replaced,
             revoked: row.revoked,
@@ -73,6 +80,10 @@ impl From<StoredRow> for AccessRow {
             StoredIssuers::None => (None, None),
             StoredIssuers::Kubernetes(issuer) => (Some(issuer), None),
             StoredIssuers::WithOidc(issuer, oidc) => (issuer, Some(oidc)),
+            StoredIssuers::WithExtraAudiences(issuer, mut oidc, extra) => {
+                oidc.extra_audiences = extra;
+                (issuer, Some(oidc))
+            }
         };
         AccessRow {
             access: row.access,
@@ -100,10 +111,12 @@ impl AccessRow {
             rule.may.contains(&Permission::Monitor)
                 || !rule.namespaces.iter().all(Pattern::is_exact)
         };
-        match self.oidc.is_some() || self.access.rules.iter().any(is_extended) {
-            true => Feature::ExtendedAccess.level(),
-            false => Feature::Authorization.level(),
-        }
+        let feature = match &self.oidc {
+            Some(oidc) if !oidc.extra_audiences.is_empty() => Feature::ExtraAudiences,
+            None if !self.access.rules.iter().any(is_extended) => Feature::Authorization,
+            _ => Feature::ExtendedAccess,
+        };
+        feature.level()
     }
 
     /// The issuers that are valid at a wall time, and until when.

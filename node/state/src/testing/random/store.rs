@@ -93,6 +93,10 @@ impl Draw<'_> {
             oidc: is_extended.then(|| OidcProvider {
                 issuer: "https://id.test".into(),
                 audience: "taskstore".into(),
+                extra_audiences: match self.is_at(Feature::ExtraAudiences) && self.coin() {
+                    true => vec!["cli".into()],
+                    false => Vec::new(),
+                },
                 ca_bundle: None,
                 username_claim: "email".into(),
                 groups_claim: "groups".into(),

@@ -80,22 +80,31 @@ fn each_extension_needs_its_level_and_survives_encoding() {
     let oidc = OidcProvider {
         issuer: "i".into(),
         audience: "a".into(),
+        extra_audiences: Vec::new(),
         ca_bundle: None,
         username_claim: "u".into(),
         groups_claim: "g".into(),
     };
-    for row in [
-        row_with(rule("a", &[Permission::Monitor])),
-        row_with(AccessRule {
-            namespaces: Pattern::ALL.to_vec(),
-            ..plain()
-        }),
-        AccessRow {
-            oidc: Some(oidc),
-            ..row_with(plain())
-        },
+    let with_oidc = |oidc| AccessRow {
+        oidc: Some(oidc),
+        ..row_with(plain())
+    };
+    let monitor = rule("a", &[Permission::Monitor]);
+    let pattern = AccessRule {
+        namespaces: Pattern::ALL.to_vec(),
+        ..plain()
+    };
+    let two_audiences = OidcProvider {
+        extra_audiences: vec!["b".into()],
+        ..oidc.clone()
+    };
+    for (row, feature) in [
+        (row_with(monitor), Feature::ExtendedAccess),
+        (row_with(pattern), Feature::ExtendedAccess),
+        (with_oidc(oidc), Feature::ExtendedAccess),
+        (with_oidc(two_audiences), Feature::ExtraAudiences),
     ] {
-        assert_eq!(row.level(), Feature::ExtendedAccess.level());
+        assert_eq!(row.level(), feature.level());
         assert_eq!(
             postcard::from_bytes(&postcard::to_stdvec(&row).unwrap()),
             Ok(row)

@@ -142,6 +142,7 @@ fn access(golden: &mut Golden) {
         oidc: Some(OidcProvider {
             issuer: "i".into(),
             audience: "a".into(),
+            extra_audiences: Vec::new(),
             ca_bundle: Some("c".into()),
             username_claim: "u".into(),
             groups_claim: "g".into(),
