@@ -3,15 +3,15 @@
 const crypto = require("node:crypto");
 const { once } = require("node:events");
 const https = require("node:https");
+const { CLIENT_SECRET, MANY_GROUPS, PROXY } = require("./sign-in-support.js");
 const { ADDRESS } = require("./support.js");
 
 const ISSUER = `https://${ADDRESS}:7443`;
-const CLIENT_SECRET = crypto.randomUUID();
 
 const newKey = () => ({ kid: crypto.randomUUID(), ...crypto.generateKeyPairSync("rsa", { modulusLength: 2048 }) });
 
-// Anyone can sign in, and is in the group of the same name.
-const claimsOf = (sub) => ({ sub, email: `${sub}@example.com`, email_verified: true, groups: ["staff", sub] });
+// Anyone can sign in, and is in 200 groups, the last of which has the same name.
+const claimsOf = (sub) => ({ sub, email: `${sub}@example.com`, email_verified: true, groups: [...MANY_GROUPS, sub] });
 
 // Signs what the provider never would.
 function signToken({ kid, privateKey, publicKey }, account, changes = {}, alg = "RS256") {
@@ -33,13 +33,13 @@ function signToken({ kid, privateKey, publicKey }, account, changes = {}, alg = 
 }
 
 // Returns a function that stops the provider.
-async function startProvider(tls, key, redirectUrl) {
+async function startProvider(tls, key) {
   const { default: Provider } = await import(require.resolve("oidc-provider", { paths: [process.env.OIDC_LIBRARIES] }));
   const provider = new Provider(ISSUER, {
-    clients: [{ client_id: "taskstore", client_secret: CLIENT_SECRET, redirect_uris: [redirectUrl] }],
+    clients: [{ client_id: "taskstore", client_secret: CLIENT_SECRET, redirect_uris: [`${PROXY}/oauth2/callback`] }],
     jwks: { keys: [{ ...key.privateKey.export({ format: "jwk" }), kid: key.kid }] },
     cookies: { keys: [CLIENT_SECRET] },
-    claims: { email: ["email", "email_verified"], groups: ["groups"] },
+    claims: { openid: ["sub", "groups"], email: ["email", "email_verified"] },
     conformIdTokenClaims: false,
     findAccount: (_, accountId) => ({ accountId, claims: () => claimsOf(accountId) }),
   });
@@ -48,9 +48,9 @@ async function startProvider(tls, key, redirectUrl) {
     context.set("Content-Security-Policy", "style-src 'unsafe-inline'");
     return next();
   });
-  const server = https.createServer(tls, provider.callback()).listen(new URL(ISSUER).port, ADDRESS);
-  await once(server, "listening");
+  const server = https.createServer(tls, provider.callback());
+  await once(server.listen(new URL(ISSUER).port, ADDRESS), "listening");
   return () => new Promise((resolve) => server.close(resolve).closeAllConnections());
 }
 
-module.exports = { CLIENT_SECRET, ISSUER, newKey, signToken, startProvider };
+module.exports = { ISSUER, newKey, signToken, startProvider };

@@ -1,38 +1,27 @@
-// Signs in through a real oauth2-proxy (OAUTH2_PROXY) and provider, with the rules and flags of docs/sign-in.md.
+// Signs in through real proxies and `oidc-provider`, and tests what the store accepts and shows.
 
 const assert = require("node:assert/strict");
-const { execFileSync, spawn, spawnSync } = require("node:child_process");
+const { spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const http2 = require("node:http2");
 const https = require("node:https");
-const net = require("node:net");
-const os = require("node:os");
 const path = require("node:path");
 const { buffer } = require("node:stream/consumers");
-const { after, before, test } = require("node:test");
-const { setTimeout: sleep } = require("node:timers/promises");
-const { createServer: createTlsServer } = require("node:tls");
-const { CLIENT_SECRET, ISSUER, newKey, signToken, startProvider } = require("./identity-provider.js");
+const { before, test } = require("node:test");
+const { ISSUER, newKey, signToken, startProvider } = require("./identity-provider.js");
+const { APP_TOKEN, PREFIX_PROXY, PROXY, cleanups, file, listen, tls, until } = require("./sign-in-support.js");
+const { auditLog, openssl, startStoreBehindProxies, writeAccessFile } = require("./sign-in-support.js");
 const { ADDRESS, STORE, launchBrowser, startStore } = require("./support.js");
 
-const [PROXY, OTHER_SITE, STORE_WITH_TLS] = [4180, 4181, 4182].map((port) => `https://${ADDRESS}:${port}`);
+const OTHER_SITE = `https://${ADDRESS}:4181`;
 const NAMESPACE = "/v1/namespaces/shop-eu";
-const APP_TOKEN = "app-".repeat(8);
 const SECRET = "classified";
 // As text, and in Base64 after the quote of a JSON string.
 const LEAK = new RegExp(`${SECRET}|${btoa(`"${SECRET}`).slice(0, 12)}`);
-const MANUAL = fs.readFileSync(path.join(__dirname, "../../docs/sign-in.md"), "utf8");
 
-const directory = fs.mkdtempSync(path.join(os.tmpdir(), "sign-in-"));
-const file = (name) => path.join(directory, name);
 const key = newKey();
-const cleanups = [() => fs.rmSync(directory, { recursive: true })];
-let browser, tls, stopProvider;
-
-async function until(what, holds) {
-  for (const deadline = Date.now() + 60_000; !(await holds()); await sleep(100)) assert.ok(Date.now() < deadline, what);
-}
+let browser, stopProvider;
 
 async function call(token, method, route, body, headers) {
   const options = { method, body: JSON.stringify(body), headers: { Authorization: `Bearer ${token}`, ...headers } };
@@ -52,68 +41,6 @@ const sqs = (token, action, body) =>
     "X-Amz-Target": `AmazonSQS.${action}`,
     "Content-Type": "application/x-amz-json-1.0",
   });
-
-function issueCertificate() {
-  const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1";
-  const openssl = (flags) =>
-    execFileSync("openssl", `${request} ${flags}`.split(" "), { cwd: directory, stdio: "pipe" });
-  fs.mkdirSync(file("ca"));
-  openssl("-subj /CN=ca -keyout ca.key -out ca/ca.crt");
-  const extensions = `-addext basicConstraints=CA:false -addext subjectAltName=IP:${ADDRESS}`;
-  openssl(`-subj /CN=server -CA ca/ca.crt -CAkey ca.key ${extensions} -keyout tls.key -out tls.crt`);
-  return { key: fs.readFileSync(file("tls.key")), cert: fs.readFileSync(file("tls.crt")) };
-}
-
-function writeAccessFile(name, caBundle) {
-  const issuer = caBundle ? `${ISSUER}\n      caBundle: ${JSON.stringify(caBundle)}` : ISSUER;
-  const documented = MANUAL.match(/ {2}access:\n([^`]*)/)[1].replace("https://id.example.com", issuer);
-  const rules = [
-    { to: [{ token: "app" }], may: ["Create", "Work", "Read", "Write", "Manage"] },
-    { to: [{ group: "mixed" }], may: ["Monitor"] },
-    { to: [{ group: "mixed" }], may: ["Read"], queues: ["other"] },
-  ].map((rule) => `      - ${JSON.stringify({ ...rule, namespaces: ["*"] })}\n`);
-  fs.writeFileSync(file(name), `${documented}${rules.join("")}    tokensSecretName: tokens\n`);
-  return ["--access", file(name)];
-}
-
-async function listen(server, url) {
-  await once(server.listen(new URL(url).port, ADDRESS), "listening");
-  cleanups.push(() => server.close());
-}
-
-async function startProxy() {
-  // `taskstore dev` has no TLS, and the proxy must verify its upstream as on Kubernetes.
-  const forward = (client) => {
-    const store = net.connect(new URL(STORE).port, ADDRESS).on("error", () => client.destroy());
-    client
-      .on("error", () => store.destroy())
-      .pipe(store)
-      .pipe(client);
-  };
-  await listen(createTlsServer(tls, forward), STORE_WITH_TLS);
-  const flags = [...MANUAL.matchAll(/^ +- (--.*)/gm)].map(([, flag]) =>
-    flag
-      .replace("0.0.0.0:4180", `${ADDRESS}:4179`)
-      .replace("https://demo.shop.svc:7400", STORE_WITH_TLS)
-      .replace("https://tasks.example.com", PROXY)
-      .replace("https://id.example.com", ISSUER),
-  );
-  flags.push(`--https-address=${new URL(PROXY).host}`, "--tls-cert-file=tls.crt", "--tls-key-file=tls.key");
-  const env = {
-    SSL_CERT_DIR: file("ca"),
-    OAUTH2_PROXY_CLIENT_SECRET: CLIENT_SECRET,
-    OAUTH2_PROXY_COOKIE_SECRET: "cookie--".repeat(4),
-  };
-  // It logs each handshake in which the browser first rejects the test's CA.
-  const log = fs.openSync(file("proxy.log"), "w");
-  const proxy = spawn(process.env.OAUTH2_PROXY, flags, { cwd: directory, env, stdio: ["ignore", log, log] });
-  cleanups.push(() => proxy.kill());
-  const ping = () => once(https.get(`${PROXY}/ping`, { ca: fs.readFileSync(file("ca/ca.crt")) }), "response");
-  await until("the proxy listens", () => {
-    assert.equal(proxy.exitCode, null, fs.readFileSync(file("proxy.log"), "utf8"));
-    return ping().catch(() => false);
-  });
-}
 
 // Puts the secret wherever users can put data.
 async function seed() {
@@ -135,23 +62,13 @@ async function seed() {
 }
 
 before(async () => {
-  tls = issueCertificate();
-  stopProvider = await startProvider(tls, key, `${PROXY}/oauth2/callback`);
+  stopProvider = await startProvider(tls, key);
   cleanups.push(() => stopProvider());
-  fs.mkdirSync(file("tokens"));
-  fs.writeFileSync(file("tokens/app"), APP_TOKEN);
-  const flags = writeAccessFile("access.yaml", fs.readFileSync(file("ca/ca.crt"), "utf8"));
-  Object.assign(process.env, { TASKSTORE_LOG_FORMAT: "json", NO_PROXY: ADDRESS });
-  cleanups.push(await startStore(file("data"), { flags, log: fs.openSync(file("log"), "w") }));
+  await startStoreBehindProxies(ISSUER);
   await seed();
-  await startProxy();
   await until("the store has the keys", async () => (await stats(signToken(key, "support"))).status === 200);
   browser = await launchBrowser();
   cleanups.push(() => browser.close());
-});
-
-after(async () => {
-  for (const cleanup of cleanups.reverse()) await cleanup();
 });
 
 async function signIn(t, account, view) {
@@ -165,11 +82,6 @@ async function signIn(t, account, view) {
   await page.getByRole("banner").getByText(`${account}@example.com`).waitFor();
   await page.goto(`${PROXY}/ui/#/${view}`);
   return page;
-}
-
-function auditLog() {
-  const lines = fs.readFileSync(file("log"), "utf8").trim().split("\n");
-  return lines.map((line) => JSON.parse(line)).flatMap((line) => (line.target === "audit" ? [line.fields] : []));
 }
 
 test("on-call retries a task and is in the audit log, and no other site can use the session", async (t) => {
@@ -220,6 +132,44 @@ test("support sees counts and no payload in the UI, and signs in again when the 
   assert.equal(page.url(), url);
 });
 
+// oauth2-proxy redirects to the normalized path, and nginx with a prefix passes it on silently.
+for (const [proxy, namespace] of [
+  [PROXY, "redirected"],
+  [PREFIX_PROXY, "rewritten"],
+])
+  test(`the UI acts on the right task and record if paths are ${namespace}`, async (t) => {
+    const page = await signIn(t, "on-call", "");
+    const app = (method, route, body) => asApp(method, `/v1/namespaces/${namespace}/${route}`, body);
+    const open = (view, id) => page.goto(`${proxy}/ui/#/${view}/${namespace}/${encodeURIComponent(id)}`);
+    const click = (name) => page.getByRole("button", { name, exact: true }).click();
+    const twins = { "/a.png": "a.png", "https://b/c": "https:/b/c", "d/../e": "e" };
+    for (const id of Object.entries(twins).flat()) {
+      const effects = [{ create: { queue: "q", task: { id, json: `task ${id}` } } }];
+      await app("POST", "records:write", { effects: [...effects, { put: { key: id, json: `record ${id}` } }] });
+    }
+    for (const id of Object.keys(twins)) {
+      await open("record", id);
+      await page.getByText(`"record ${id}"`).waitFor();
+      await open("workflow", id);
+      await page
+        .locator(`#view a[href$="/${encodeURIComponent(id)}"]`)
+        .first()
+        .waitFor();
+      await open("tasks", id);
+      await page.getByText(`"task ${id}"`).waitFor();
+      for (const name of ["Cancel", "Retry", "Delete", "Delete the task"]) await click(name);
+      await page.waitForURL(/#\/queues/);
+    }
+    const { tasks } = await app("GET", "queues/q/tasks?states=AVAILABLE");
+    assert.deepEqual(
+      tasks.map(({ id }) => id),
+      Object.values(twins),
+    );
+
+    await page.goto(`${proxy}/ui/#/tasks/${encodeURIComponent(`other/../${namespace}`)}/e`);
+    await page.locator("#error").getByText("name must have 1 to 63 characters").waitFor();
+  });
+
 test("no HTTP route shows user data with Monitor, even beside Read on another queue", async () => {
   const { paths } = await asApp("GET", "/v1/openapi.json");
   const names = { namespace: "shop-eu", queue: "mail", queues: "mail", name: "daily", key: "note" };
@@ -229,6 +179,7 @@ test("no HTTP route shows user data with Monitor, even beside Read on another qu
       for (const id of ["done", "failed", "running", "last"]) {
         const route = template.replace(/{(\w+)}/g, (_, name) => names[name] ?? id);
         const queries = ["", "view=FULL", "children=true", "min_revision=1", "newest_first=true&view=FULL"];
+        queries.push(`id=${id}`, `id=${id}&view=FULL`);
         const variants =
           method === "get"
             ? queries.map((query) => [`${route}?${query}`])
@@ -314,6 +265,7 @@ test("a wrong issuer, audience, algorithm or time, and an unverified address, ar
     [/TOKEN_EXPIRED/, { exp: now - 120 }],
     [/not valid yet/, { nbf: now + 600 }],
     [/not verified/, { email_verified: false }],
+    [/lifetime/, { iat: now + 86_400, nbf: now, exp: now + 90_000 }],
   ]) {
     const { status, text } = await stats(signToken(key, "admin", changes, algorithm));
     assert.equal(status, 401);
@@ -321,10 +273,79 @@ test("a wrong issuer, audience, algorithm or time, and an unverified address, ar
   }
 });
 
-test("a store does not take keys from a provider whose certificate it does not trust", async (t) => {
-  const options = { port: 7410, flags: writeAccessFile("no-ca.yaml"), log: fs.openSync(file("no-ca.log"), "w") };
-  t.after(await startStore(file("no-ca"), options));
-  await until("the fetch fails", () => fs.readFileSync(file("no-ca.log")).includes("invalid peer certificate"));
+test("tokens may have another client's audience, no key id, or a backdated start", async (t) => {
+  const now = Math.floor(Date.now() / 1000);
+  for (const [name, token] of Object.entries({
+    audience: signToken(key, "admin", { aud: "taskstore-cli" }),
+    "key id": signToken({ ...key, kid: undefined }, "admin"),
+    start: signToken(key, "admin", { iat: now, nbf: now - 300, exp: now + 86_400 }),
+  }))
+    await t.test(name, async () => assert.equal((await stats(token)).status, 200));
+  assert.notEqual((await stats(signToken({ ...newKey(), kid: undefined }, "admin"))).status, 200);
+});
+
+test("errors name the claim that a token lacks", async (t) => {
+  for (const [expected, changes] of [
+    [/no email_verified claim; set oidc.usernameClaim/, { email_verified: undefined }],
+    [/lacks the .*no top-level claim .*groups.*oidc.groupsClaim/, { groups: undefined }],
+    [/lacks the .*too many groups/, { groups: undefined, _claim_names: { groups: "src1" } }],
+    [/lacks the [^;]*$/, { groups: [] }],
+  ])
+    await t.test(`${expected}`, async () => assert.match((await stats(signToken(key, "a", changes))).text, expected));
+});
+
+test("both HTTP versions take 63 KiB of headers, and a 304 has no length", async (t) => {
+  const route = `${NAMESPACE}/records/note`;
+  const authorization = `Bearer ${APP_TOKEN}`;
+  const session = http2.connect(STORE);
+  t.after(() => session.destroy());
+  const overHttp2 = (headers) =>
+    once(session.request({ ":path": route, authorization, ...headers }).resume(), "response");
+  const overHttp1 = (headers) => fetch(STORE + route, { method: "HEAD", headers: { authorization, ...headers } });
+  const large = { cookie: "a".repeat(63 << 10) };
+  const cached = { "if-none-match": (await overHttp1()).headers.get("etag") };
+  await t.test("304", async () => {
+    const [[two], one] = [await overHttp2(cached), await overHttp1(cached)];
+    assert.deepEqual([two[":status"], two["content-length"]], [304, undefined]);
+    assert.deepEqual([one.status, one.headers.get("content-length")], [304, null]);
+  });
+  await t.test("HTTP/1", async () => assert.equal((await overHttp1(large)).status, 200));
+  await t.test("HTTP/2", async () => assert.equal((await overHttp2(large))[0][":status"], 200));
+});
+
+// Starts a provider that only publishes keys, and a store that trusts `ca`.
+// Returns the response to a token, or the log line of a failed fetch.
+async function storeWithProvider(t, port, { certificate, ca, jwk }) {
+  const issuer = `https://${ADDRESS}:${port + 1}`;
+  const document = JSON.stringify({ issuer, jwks_uri: `${issuer}/keys`, keys: [jwk] });
+  const provider = https.createServer(certificate, (_, response) => response.end(document));
+  await listen(provider, issuer);
+  const flags = writeAccessFile(`${port}.yaml`, issuer, ca);
+  t.after(await startStore(file(`${port}`), { port, flags, log: fs.openSync(file(`${port}.log`), "w") }));
+  const headers = { Authorization: `Bearer ${signToken(key, "admin", { iss: issuer })}` };
+  let outcome;
+  await until("the fetch ends", async () => {
+    const response = await fetch(`http://${ADDRESS}:${port}${NAMESPACE}/queues`, { headers });
+    const failure = fs.readFileSync(file(`${port}.log`), "utf8").match(/.*cannot fetch.*/);
+    return (outcome = failure?.[0] ?? (response.status !== 503 && `${response.status} ${await response.text()}`));
+  });
+  return outcome;
+}
+
+test("a store takes the keys and certificates that curl and Java take, if it trusts them", async (t) => {
+  const selfSigned = (name, host) => openssl(name, `-subj /CN=${host}`);
+  const [own, twin, misnamed] = [selfSigned("own", ADDRESS), selfSigned("twin", ADDRESS), selfSigned("b", "b.test")];
+  const jwk = { ...key.publicKey.export({ format: "jwk" }), kid: key.kid };
+  const withSign = Buffer.from([0, ...Buffer.from(jwk.n, "base64url")]).toString("base64url");
+  const cases = [
+    ["a leading zero", /^200/, { certificate: tls, ca: tls.ca, jwk: { ...jwk, n: withSign } }],
+    ["a self-signed certificate", /^200/, { certificate: own, ca: own.cert, jwk }],
+    ["another self-signed one", /invalid peer certificate/, { certificate: twin, ca: own.cert, jwk }],
+    ["another host name", /invalid peer certificate/, { certificate: misnamed, ca: misnamed.cert, jwk }],
+    ["an unknown CA", /invalid peer certificate/, { certificate: tls, jwk }],
+  ];
+  for (const [index, [name, expected, setup]] of cases.entries())
+    await t.test(name, async (t) => assert.match(await storeWithProvider(t, 7500 + 10 * index, setup), expected));
 });
 
 test("known keys outlast an outage of the provider, and a rotation needs no restart", async () => {
@@ -334,7 +355,7 @@ test("known keys outlast an outage of the provider, and a rotation needs no rest
   assert.notEqual((await stats(newToken)).status, 200);
   await until("the fetch fails", () => fs.readFileSync(file("log")).includes("cannot fetch the OIDC provider's keys"));
   for (const token of [oldToken, APP_TOKEN]) assert.equal((await stats(token)).status, 200);
-  stopProvider = await startProvider(tls, next, `${PROXY}/oauth2/callback`);
+  stopProvider = await startProvider(tls, next);
   await until("the new key works", async () => (await stats(newToken)).status === 200);
   assert.equal((await stats(oldToken)).status, 401);
 });

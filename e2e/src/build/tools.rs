@@ -116,6 +116,30 @@ pub async fn oidc_provider() -> Result<PathBuf> {
     packages("oidc-provider", &["oidc-provider@8.8.1"]).await
 }
 
+/// Returns the archive of Keycloak's distribution, from Maven Central.
+pub async fn keycloak() -> Result<PathBuf> {
+    let (name, version) = ("keycloak-quarkus-dist", "26.7.3");
+    let key = Key::default().text(version);
+    let dir = cache::entry("maven", name, &key, async |fresh| {
+        let mut copy = program("mvn", ["--batch-mode", "dependency:copy"]);
+        copy.arg(format!("-Dartifact=org.keycloak:{name}:{version}:tar.gz"))
+            .arg(format!("-DoutputDirectory={}", fresh.display()));
+        step("Download Keycloak (once)", output(&mut copy))
+            .await
+            .map(drop)
+    })
+    .await?;
+    Ok(dir.join(format!("{name}-{version}.tar.gz")))
+}
+
+/// Extracted like the binaries of [`debian`].
+pub async fn nginx() -> Result<PathBuf> {
+    match find("nginx") {
+        Some(installed) => Ok(installed),
+        None => Ok(unpacked("nginx").await?.join("usr/sbin/nginx")),
+    }
+}
+
 /// A container registry.
 pub async fn registry() -> Result<PathBuf> {
     debian("docker-registry", "docker-registry").await

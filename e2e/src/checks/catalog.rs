@@ -112,6 +112,7 @@ pub fn checks() -> Vec<Check> {
             "charts" [Docs] "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
             "ui" [Docs] "the web UI in a real browser" => |_| ui::check();
             "sign-in" [Docs] "OIDC sign-in through oauth2-proxy in a real browser, and the Monitor permission" => |_| ui::sign_in();
+            "keycloak" [Time, Docs] "OIDC sign-in with a real Keycloak" => |_| ui::keycloak();
             "operator" [] "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
         }
         Background {

@@ -33,12 +33,24 @@ pub async fn check() -> Result<()> {
 }
 
 pub async fn sign_in() -> Result<()> {
+    let mut test = behind_proxies("ui/sign-in.test.js").await?;
+    succeeded(test.env("OIDC_LIBRARIES", tools::oidc_provider().await?)).await
+}
+
+pub async fn keycloak() -> Result<()> {
+    host::ensure_packages(&[("default-jdk-headless", "java"), ("maven", "mvn")]).await?;
+    let mut test = behind_proxies("ui/keycloak.test.js").await?;
+    succeeded(test.env("KEYCLOAK", tools::keycloak().await?)).await
+}
+
+/// Returns a test command with the environment that `e2e/ui/sign-in-support.js` expects.
+async fn behind_proxies(file: &str) -> Result<Command> {
     host::ensure_packages(&[("openssl", "openssl")]).await?;
     let mut test = node(&["--test"]).await?;
-    test.arg(harness().join("ui/sign-in.test.js"))
+    test.arg(harness().join(file))
         .env("OAUTH2_PROXY", tools::oauth2_proxy().await?)
-        .env("OIDC_LIBRARIES", tools::oidc_provider().await?);
-    succeeded(&mut test).await
+        .env("NGINX", tools::nginx().await?);
+    Ok(test)
 }
 
 /// Checks formatting, types and lints with the TypeScript client's tools.
