@@ -180,11 +180,15 @@ impl Protocols {
         caller: Option<&str>,
     ) -> Vec<Result<Granted, String>> {
         let mut all = vec![self.over_http(send, caller).await];
-        let found = route::route(&send.method, &send.path).unwrap();
+        let (path, query) = match send.path.split_once("?id=") {
+            Some((path, id)) => (path, vec![("id".to_owned(), id.to_owned())]),
+            None => (send.path.as_str(), Vec::new()),
+        };
+        let found = route::route(&send.method, path).unwrap();
         if let Some(grpc) = found.operation.grpc {
             let (of, params) = (found.operation.request, &found.params);
             let request = match found.route.content(found.operation) {
-                Content::Query => encode::read_parameters(of, params, &[]),
+                Content::Query => encode::read_parameters(of, params, &query),
                 _ => encode::read(of, found.route.body, params, send.body.as_bytes()),
             };
             let request = request.unwrap();
