@@ -13,6 +13,8 @@ spec:
         name: bucket
     schedule: "0 3 * * *"
     timeZone: Europe/Berlin
+    # Each store starts at its own time between 03:00 and 05:00.
+    jitter: 2h
     keep:
       count: 60
       days: 30

@@ -28,3 +28,4 @@ spec:
     destination:
       url: s3://acme-backups/taskstore
       region: eu-central-1
+    jitter: 2h

@@ -1,12 +1,17 @@
 //! `spec.backup` of a TaskStoreCluster: destination, schedule and retention.
 
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::destination::Destination;
+use crate::duration;
 use crate::predecessor::{PREDECESSORS_MAX, WhenRecreated};
 use crate::schedule::{Schedule, ScheduleError};
+
+/// The chart's alert allows a nightly backup to be 12 hours late.
+const JITTER_MAX: SignedDuration = SignedDuration::from_hours(12);
 
 /// Destination, schedule and retention of a cluster's backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -28,6 +33,13 @@ pub struct BackupPolicy {
     #[serde(default = "default_time_zone")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: String,
+
+    /// Spreads the load of many stores. Each scheduled backup is delayed by a fixed part of this duration, which depends
+    /// on the cluster's namespace and name, but never until the next run. Backup names keep the scheduled time. It also
+    /// shortens `drillEvery` by up to 10%. At most 12h, such as `30m` or `2h`. Defaults to none. Mutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 16))]
+    pub jitter: Option<String>,
 
     /// Suspends scheduled backups. On-demand backups and log shipping continue, and the bucket keeps the log since the
     /// oldest backup. On resume, one run catches up on the missed ones. Defaults to false. Mutable.
@@ -86,6 +98,13 @@ impl BackupPolicy {
     pub fn schedule(&self) -> Result<Schedule, ScheduleError> {
         Schedule::parse(&self.schedule, &self.time_zone)
     }
+
+    /// Returns zero if the field is not set, and `None` if it is invalid.
+    pub fn jitter(&self) -> Option<SignedDuration> {
+        let seconds = self.jitter.as_deref().map_or(Some(0), duration::seconds)?;
+        let jitter = SignedDuration::from_secs(i64::try_from(seconds).ok()?);
+        (jitter <= JITTER_MAX).then_some(jitter)
+    }
 }
 
 impl Default for BackupPolicy {
@@ -94,6 +113,7 @@ impl Default for BackupPolicy {
             destination: Destination::default(),
             schedule: default_schedule(),
             time_zone: default_time_zone(),
+            jitter: None,
             suspend: false,
             keep: Keep::default(),
             log_shipping: default_log_shipping(),

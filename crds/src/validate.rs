@@ -431,6 +431,13 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         scope: Scope::Spec,
+        field: "spec.backup.jitter",
+        cel: "!has(self.backup) || !has(self.backup.jitter) || (self.backup.jitter.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.backup.jitter) <= duration('12h'))",
+        message: "backup.jitter must be a duration of at most 12h, such as 30m or 2h (units: h, m, s)",
+        is_valid: |new, _| backup::of(new).is_none_or(|policy| policy.jitter().is_some()),
+    },
+    Rule {
+        scope: Scope::Spec,
         field: "spec.backup.keep.count",
         cel: "!has(self.backup) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)",
         message: "backup.keep.count must be between 1 and 1000",

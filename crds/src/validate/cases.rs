@@ -878,6 +878,18 @@ fn backups() -> Vec<Case> {
             json!({"drillEvery": "168h"}),
             Accepted,
         ),
+        with("no jitter", json!({"jitter": "0s"}), Accepted),
+        with("the longest jitter", json!({"jitter": "12h"}), Accepted),
+        with(
+            "too much jitter",
+            json!({"jitter": "12h1s"}),
+            rejected("spec.backup.jitter", "at most 12h"),
+        ),
+        with(
+            "jitter in days",
+            json!({"jitter": "1d"}),
+            rejected("spec.backup.jitter", "units: h, m, s"),
+        ),
         with(
             "recovery without log shipping",
             json!({"whenRecreated": "Restore", "logShipping": false}),

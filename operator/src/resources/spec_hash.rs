@@ -186,6 +186,7 @@ mod tests {
             json!({"members": 3, "replicas": 10}),
             json!({"autoscaling": {"maxMemory": "8Gi", "maxStorage": "64Gi"}}),
             json!({"backup": {"destination": {"url": "s3://b"}, "whenRecreated": "Restore", "ignorePredecessors": ["a"]}}),
+            json!({"backup": {"destination": {"url": "s3://b"}, "jitter": "2h"}}),
             json!({"quotas": [{"namespaces": ["*"], "memory": "32Mi"}]}),
             json!({"service": {"type": "LoadBalancer"}, "tls": {"hostNames": ["tasks.example.org"]}}),
         ] {

@@ -20,6 +20,7 @@ mod gitops;
 mod health;
 mod hung_disks;
 mod in_place;
+mod jitter;
 mod migration;
 mod operator_upgrade;
 mod placement;

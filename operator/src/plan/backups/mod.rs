@@ -10,6 +10,7 @@
 pub mod conflict;
 pub mod destination;
 mod execution;
+mod jitter;
 mod recoverable;
 mod restore_test;
 mod retention;
@@ -72,7 +73,11 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// Returns the first validation error in `spec.backup`, and whether it disables all backups. An invalid schedule leaves
 /// on-demand backups and log shipping working. Invalid objects exist because they can predate a rule.
 fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
-    let of_schedule = ["spec.backup.schedule", "spec.backup.timeZone"];
+    let of_schedule = [
+        "spec.backup.schedule",
+        "spec.backup.timeZone",
+        "spec.backup.jitter",
+    ];
     let mut broken = backup_violations(cluster);
     broken.sort_by_key(|one| of_schedule.contains(&one.field.as_ref()));
     let Some(first) = broken.first() else {

@@ -8,6 +8,7 @@ use crds::{Reason, duration};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::jitter::Jitter;
 use super::scope::{BackupScope, update_status};
 use crate::actions::{Action, BackupAction};
 use crate::plan::draft::Draft;
@@ -175,6 +176,7 @@ fn begin(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
             DrillOutcome::Passed => interval(scope),
             DrillOutcome::Failed | DrillOutcome::Interrupted => interval(scope).min(RETRY_MAX),
         };
+        let pause = Jitter::of(draft.cluster).map_or(pause, |jitter| jitter.shorten(pause));
         last.ended_at.0.checked_add(pause).unwrap_or(Timestamp::MAX)
     });
     if draft.is_due_at(due) {

@@ -6,6 +6,7 @@ use crds::names;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::jitter::Jitter;
 use super::scope::BackupScope;
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
@@ -16,7 +17,7 @@ use crate::world::cluster_name;
 const NAMES_APART: SignedDuration = SignedDuration::from_mins(1);
 
 pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
-    let Ok(schedule) = scope.policy.schedule() else {
+    let (Ok(schedule), Some(jitter)) = (scope.policy.schedule(), Jitter::of(draft.cluster)) else {
         return;
     };
     let (name, incarnation) = (cluster_name(draft.cluster), scope.lineage.incarnation);
@@ -41,11 +42,14 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
     });
     let is_first = here.next().is_none();
     let next_name = made.map_or(draft.now, |made| draft.now.max(made + NAMES_APART));
-    let due = schedule.last_between(last, draft.now);
+    let latest = schedule.last_between(last, draft.now);
+    let delayed = latest.filter(|run| draft.now < jitter.start(&schedule, *run));
+    // A run before the delayed one may have been missed.
+    let due = delayed.map_or(latest, |run| schedule.last_between(last, run - NAMES_APART));
     if let Some(at) = due.or(is_first.then_some(next_name)) {
         let name = names::scheduled_backup(name, incarnation, at);
         draft.act(BackupAction::Create { name });
-    } else if let Some(next) = schedule.next_after(last.max(draft.now)) {
-        draft.wake_at(next);
+    } else if let Some(next) = delayed.or_else(|| schedule.next_after(last.max(draft.now))) {
+        draft.wake_at(jitter.start(&schedule, next));
     }
 }

@@ -36,6 +36,7 @@ fn given(path: &str) -> Option<Value> {
             json!(["http://minio:9000", "https://minio:9000", "http://other"])
         }
         "backup.drillEvery" => json!(["1m", "1h30m", "8760h"]),
+        "backup.jitter" => json!(["30m", "2h", "12h"]),
         "backup.schedule" => json!(["0 3 * * *", "30 2 * * 1", "0 0 1 * *"]),
         "backup.timeZone" => json!(["Europe/Berlin", "Asia/Tokyo", "UTC"]),
         "fenced" => json!([members(&[1]), members(&[2]), members(&[1, 3]), members(&[])]),
