@@ -220,8 +220,9 @@ impl PendingRequest {
                 reply: Reply::Pending,
             });
             let task = tokio::spawn(async move {
-                let ended = match dial(&self.target, self.tls).await {
-                    Ok(client) => run(client, reporter.clone()).await,
+                // A task's memory is kept until the next request, so the large steps are boxed.
+                let ended = match Box::pin(dial(&self.target, self.tls)).await {
+                    Ok(client) => Box::pin(run(client, reporter.clone())).await,
                     Err(status) => Err(status),
                 };
                 let failed = |status: Status| Reply::Failed(failure(&status));
