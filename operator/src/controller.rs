@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!  TaskStoreCluster ────────────────────────┐
-//!  Pods, PVCs, Services, CAs, … ──label───▶ ├──▶ queue, one entry a cluster ──▶ reconcile
+//!  Pods, PVCs, Services, CAs, … ──label───▶ ├──▶ a queue for each lane ──▶ reconcile
 //!  TaskStoreBackups ──spec.cluster────────▶ │
 //!  TaskStoreRestores ──spec.cluster.name──▶ │
 //!  status streams, backup progress ───────▶ │
-//!  Nodes that changed ──────all clusters──▶ │
+//!  Nodes that changed ───────node_events──▶ │
 //!  leadership gained ──────────────────────▶┘
 //! ```
 //!
@@ -14,14 +14,17 @@
 //! cluster-wide. Objects are matched by label, because retained PVCs have no owner. A standby keeps its caches synced,
 //! so that failover is immediate.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crds::TaskStoreCluster;
 use crds::names::{self, label};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
+use k8s_openapi::api::core::v1::Node;
 use kube::runtime::controller::{Action as Requeue, Config, Error as ControllerError, applier};
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
@@ -38,7 +41,9 @@ use crate::clients::objects::{Namespaced, within};
 use crate::clock;
 use crate::context::Context;
 use crate::error::Error;
+use crate::lanes::Lane;
 use crate::leadership::Role;
+use crate::node_events::{self, NodeChange};
 use crate::observe::{Cache, Caches, ClusterObject, Nodes, Packed};
 use crate::reconcile::reconcile;
 use crate::world::{Key, key};
@@ -46,12 +51,10 @@ use crate::{namespaces, orphans, restores};
 
 /// Short, because a bootstrap takes about twenty consecutive reconciles.
 const DEBOUNCE: Duration = Duration::from_millis(10);
-/// Concurrent reconciles per set of watches. They mostly wait for the API server.
+/// Concurrent reconciles per set of watches and lane. They mostly wait for the API server.
 const CONCURRENCY: u16 = 16;
 /// A full queue applies backpressure to the watches; nothing is dropped.
 const QUEUE: usize = 4_096;
-/// Queued clusters that the TaskStoreNamespace controller may fall behind by. Then it reconciles all its resources.
-const ANNOUNCED: usize = 256;
 /// Nodes per list request. A Node object is large and little of it is kept, so small pages save memory.
 const NODES_PAGE: u32 = 50;
 /// How long a namespace that cannot be read may delay the readiness of this process.
@@ -94,16 +97,28 @@ pub async fn run(
         syncing: set.syncing.clone(),
     });
     let all_clusters = Arc::new(namespaces::Clusters(sources.collect()));
-    let queued = broadcast::Sender::new(ANNOUNCED);
+    // If the TaskStoreNamespace controller falls further behind, it reconciles all its resources.
+    let queued = broadcast::Sender::new(QUEUE);
     for (at, (set, queue)) in sets.iter_mut().zip(queues).enumerate() {
         set.caches.restores_elsewhere = others.clone();
         set.caches.restores_elsewhere.remove(at);
-        appliers.spawn(run_queue(
-            ctx.clone(),
+        let [changes, routine] = [Lane::Changes, Lane::Routine].map(|lane| {
+            let (lane_tx, queue) = mpsc::channel(QUEUE);
+            appliers.spawn(run_lane(
+                ctx.clone(),
+                set.clone(),
+                lane,
+                queue,
+                stop.clone(),
+            ));
+            lane_tx
+        });
+        watches.spawn(dispatch(
             set.clone(),
             queue,
             queued.clone(),
-            stop.clone(),
+            changes,
+            routine,
         ));
         appliers.spawn(namespaces::run(
             ctx.clone(),
@@ -158,6 +173,18 @@ struct WatchSet {
     /// Tracks required caches until they have synced. A partial cache would make existing objects look lost.
     syncing: TaskTracker,
     queue_tx: mpsc::Sender<Key>,
+    /// The clusters that a lane is reconciling now.
+    running: Arc<Mutex<BTreeSet<Key>>>,
+}
+
+impl WatchSet {
+    fn lane(&self, key: &Key) -> Option<Lane> {
+        Some(Lane::of(&*self.clusters.get(&reference(key))?))
+    }
+
+    fn running(&self) -> MutexGuard<'_, BTreeSet<Key>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 struct Watches<'a> {
@@ -195,7 +222,7 @@ impl Watches<'_> {
         self.syncing.close();
         // A namespace-scoped operator has no permission to read nodes.
         if self.scope.is_none() {
-            self.nodes(&caches);
+            self.nodes(caches.nodes.clone(), clusters.clone());
         }
         WatchSet {
             scope: self.scope,
@@ -203,6 +230,7 @@ impl Watches<'_> {
             caches,
             syncing: self.syncing,
             queue_tx: self.queue_tx,
+            running: Arc::default(),
         }
     }
 
@@ -240,16 +268,26 @@ impl Watches<'_> {
 
     /// Watching nodes is optional, so nothing waits for this cache. Without it, leadership moves only when a pod
     /// terminates, and voters that share a node are not rebalanced.
-    fn nodes(&mut self, caches: &Caches) {
+    fn nodes(&mut self, nodes: Nodes, clusters: Store<TaskStoreCluster>) {
         let config = watch_config().page_size(NODES_PAGE);
-        let events = watcher(Api::all(self.client.clone()), config).default_backoff();
-        let (nodes, pods) = (caches.nodes.clone(), caches.pods.clone());
-        let affected = move |event| match nodes.apply(event) {
-            true => pods.clusters(),
-            false => Vec::new(),
+        let events = watcher(Api::<Node>::all(self.client.clone()), config).default_backoff();
+        let apply = move |event: watcher::Event<Node>| {
+            let change = match &event {
+                watcher::Event::Apply(node) | watcher::Event::Delete(node) => {
+                    NodeChange::One(node.name_any())
+                }
+                _ => NodeChange::Any,
+            };
+            nodes.apply(event).then_some(change)
         };
+        let changes = events.filter_map(move |event| {
+            let event =
+                event.inspect_err(|error| warn!(kind = "Node", %error, "watch interrupted"));
+            ready(event.ok().and_then(&apply))
+        });
+        let queue_tx = self.queue_tx.clone();
         self.tasks
-            .spawn(enqueue_all(events, self.queue_tx.clone(), affected));
+            .spawn(node_events::enqueue(changes, clusters, queue_tx));
     }
 }
 
@@ -310,29 +348,38 @@ async fn follow_role(ctx: Arc<Context>, sets: Arc<Vec<WatchSet>>) {
     }
 }
 
-/// Reconciles queued clusters until `stop`, then finishes the running reconciles.
-async fn run_queue(
-    ctx: Arc<Context>,
+/// Passes each queued cluster to its lane, and announces it to the TaskStoreNamespace controller.
+async fn dispatch(
     set: WatchSet,
     mut queue: mpsc::Receiver<Key>,
     queued: broadcast::Sender<Key>,
+    changes: mpsc::Sender<Key>,
+    routine: mpsc::Sender<Key>,
+) {
+    while let Some(key) = queue.recv().await {
+        // The caches already have the change.
+        let _ = queued.send(key.clone());
+        let _ = match set.lane(&key) {
+            Some(Lane::Changes) => changes.send(key).await,
+            Some(Lane::Routine) | None => routine.send(key).await,
+        };
+    }
+}
+
+/// Reconciles the clusters of one lane until `stop`, then finishes the running reconciles.
+async fn run_lane(
+    ctx: Arc<Context>,
+    set: WatchSet,
+    lane: Lane,
+    mut queue: mpsc::Receiver<Key>,
     stop: CancellationToken,
 ) {
     let requests = stream::poll_fn(move |cx| queue.poll_recv(cx))
-        // The caches already have the change.
-        .inspect(move |key| _ = queued.send(key.clone()))
         .map(|key| Ok::<_, std::convert::Infallible>(reference(&key)))
         .take_until(stop.cancelled_owned());
     let (store, shared) = (set.clusters.clone(), set.clone());
     let run_one = move |cluster: Arc<TaskStoreCluster>, ctx: Arc<Context>| {
-        let (caches, syncing) = (shared.caches.clone(), shared.syncing.clone());
-        Box::pin(async move {
-            syncing.wait().await;
-            let key = key(&cluster);
-            let next = reconcile(cluster, ctx.clone(), caches).await?;
-            ctx.memory(&key, |memory| memory.failures = 0);
-            Ok(next)
-        })
+        Box::pin(reconcile_in(lane, shared.clone(), cluster, ctx))
     };
     let on_error = |cluster: Arc<TaskStoreCluster>, error: &Error, ctx: Arc<Context>| {
         let wait = ctx.memory(&key(&cluster), |memory| {
@@ -354,6 +401,34 @@ async fn run_queue(
             tokio::spawn(clean_up(ctx.clone(), set.clone(), key));
         }
     }
+}
+
+/// Reconciles a cluster, unless it has moved to the other lane or is still running there.
+async fn reconcile_in(
+    lane: Lane,
+    set: WatchSet,
+    cluster: Arc<TaskStoreCluster>,
+    ctx: Arc<Context>,
+) -> Result<Requeue, Error> {
+    let key = key(&cluster);
+    set.syncing.wait().await;
+    if Lane::of(&cluster) != lane {
+        let _ = set.queue_tx.send(key).await;
+        return Ok(Requeue::await_change());
+    }
+    if !set.running().insert(key.clone()) {
+        return Ok(Requeue::requeue(DEBOUNCE));
+    }
+    let next = reconcile(cluster, ctx.clone(), set.caches.clone()).await;
+    set.running().remove(&key);
+    if next.is_ok() {
+        ctx.memory(&key, |memory| memory.failures = 0);
+    }
+    if set.lane(&key).is_none() {
+        // The other lane may have forgotten the deleted cluster before this reconcile ended.
+        let _ = set.queue_tx.send(key).await;
+    }
+    next
 }
 
 fn reference((namespace, name): &Key) -> ObjectRef<TaskStoreCluster> {

@@ -46,9 +46,11 @@ pub mod events;
 pub mod first_reports;
 #[cfg(test)]
 mod fixtures;
+mod lanes;
 pub mod leadership;
 pub mod metrics;
 pub mod namespaces;
+mod node_events;
 pub mod observe;
 pub mod orphans;
 pub mod plan;

@@ -170,16 +170,14 @@ fn cluster_changes(
             seen.clear();
             return Trigger::All;
         };
+        // Most keys change nothing, so they must not cost a pass over all resources.
+        match clusters.cached(&key) {
+            Some(cluster) if seen.get(&key) == Some(&cluster) => return Trigger::Some(Vec::new()),
+            Some(cluster) => seen.insert(key.clone(), cluster),
+            None => seen.remove(&key),
+        };
         let mut affected = resources.state();
         affected.retain(|it| cluster_of(it) == key);
-        if affected.is_empty() {
-            seen.remove(&key);
-            return Trigger::Some(Vec::new());
-        }
-        let cluster = clusters.cached(&key);
-        if seen.insert(key, cluster.clone()) == Some(cluster) {
-            affected.clear();
-        }
         Trigger::Some(affected.iter().map(|it| Ref::from_obj(it)).collect())
     })
 }

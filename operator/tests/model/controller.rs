@@ -1,11 +1,12 @@
-//! Runs the controller against a mock API server that delays one list.
+//! Runs the controller against a mock API server that delays some responses.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::http::Uri;
+use axum::response::IntoResponse;
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -59,4 +60,38 @@ async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
         stop.cancel();
         running.await.expect("the controller ends");
     }
+}
+
+/// As after the loss of a zone, more clusters are queued than can be reconciled at once.
+#[tokio::test]
+async fn a_spec_change_does_not_wait_for_other_clusters() {
+    let (server, mut world) = (Server::default(), World::settled_with(1));
+    for number in 0..40 {
+        let mut cluster = json!(world.cluster);
+        cluster["metadata"]["namespace"] = json!(format!("busy-{number}"));
+        server.put(&CLUSTER.replace("shop", &format!("busy-{number}")), cluster);
+    }
+    world.edit(|cluster| cluster.spec.replicas = 3);
+    let edited = json!({"type": "ADDED", "object": world.cluster});
+    let (held, known) = (watch::Sender::new(0), server.clone());
+    let respond = async move |method, uri: Uri, body| {
+        let is_watch = uri.query().is_some_and(|it| it.contains("watch=true"));
+        if is_watch && uri.path().ends_with("taskstoreclusters") {
+            held.subscribe().wait_for(|it| *it >= 16).await.unwrap();
+            return format!("{edited}\n").into_response();
+        }
+        let is_busy = uri.path().contains("busy-");
+        held.send_modify(|held| *held += usize::from(is_busy));
+        if is_watch || is_busy {
+            std::future::pending::<()>().await;
+        }
+        known.respond(method, uri, body).into_response()
+    };
+    let context = context(axum::Router::new().fallback(respond)).await;
+    let (stop, (_news, news)) = (CancellationToken::new(), mpsc::channel(1));
+    tokio::spawn(operator::controller::run(context, Vec::new(), news, stop));
+    let first = server.first_request("GET /api/v1/namespaces/shop/");
+    // The other reconciles time out after 30 s.
+    let first = timeout(Duration::from_secs(20), first).await;
+    first.expect("the edited cluster is reconciled");
 }
