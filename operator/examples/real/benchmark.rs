@@ -1,243 +1,294 @@
-//! Measures the operator's resource usage with many clusters, and prints it next to the targets. A slow result is not a
-//! failure.
+//! Measures one operator with many stores: while they are created, after a restart, at rest, under node churn and while
+//! a zone is lost. A slow result is not a failure, but a store that does not heal is.
+//!
+//! Each store has three members, backups, log shipping and a TaskStoreNamespace. One more, the bystander, has a single
+//! member outside the lost zone, and its spec is edited throughout.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use crds::cluster::TaskStoreClusterSpec;
-use crds::conditions::get;
-use crds::{ConditionType, TaskStoreCluster};
+use anyhow::{Context, Result, bail};
+use crds::conditions::is_true;
+use crds::{ConditionType, TaskStoreBackup, TaskStoreCluster, TaskStoreNamespace, names};
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::core::v1::Namespace;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{Namespace, Service};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::runtime::wait::await_condition;
 use kube::{Api, Client, ResourceExt};
-use serde_json::json;
-use tokio::process::Child;
+use serde_json::{from_value, json};
+use tokio::time::sleep;
 
-use crate::control_plane::{ControlPlane, free_ports, tail};
-use crate::process::{Binary, Settings};
+use crate::control_plane::{ControlPlane, tail};
+use crate::fleet::{self, CHURN_EVENTS, Group};
+use crate::probes::{Metrics, Operator};
+use crate::process::Binary;
+use crate::site::Site;
+use crate::stage::Stage;
 
-/// A typical number for a team.
+/// A typical number for a team. They also share their nodes.
 const CLUSTERS_PER_NAMESPACE: usize = 10;
+/// The default of `spec.backup.keep.count`.
+const BACKUPS: i64 = 14;
 /// Caps the requests that this binary sends at the same time.
 const AT_ONCE: usize = 32;
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// All clusters count as settled after this long without a reconcile.
-const REST: Duration = Duration::from_secs(3);
-/// How long the writes and reconciles of an idle operator are counted.
-const WATCHED: Duration = Duration::from_secs(10);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(1_800);
-/// How often each cluster is touched, which causes reconciles that find nothing to do.
-const ROUNDS: usize = 5;
-/// Clock ticks per second, the unit of CPU time in `/proc`.
-const TICKS: f64 = 100.0;
+/// Rest and churn each last this long for every store. That makes a minute, the period of most routine work, at 1,000.
+const WATCHED_PER_CLUSTER: Duration = Duration::from_millis(60);
+const NODE_EVENT_EVERY: Duration = Duration::from_millis(200);
+const BYSTANDER: &str = "bystander";
 
-pub async fn measure(plane: &ControlPlane, binary: &Binary, clusters: usize) -> Result<()> {
-    let api: Api<TaskStoreCluster> = Api::all(plane.client.clone());
-    let namespaces: Api<Namespace> = Api::all(plane.client.clone());
-    for number in 0..clusters.div_ceil(CLUSTERS_PER_NAMESPACE) {
-        let mut namespace = Namespace::default();
-        namespace.metadata.name = Some(team(number));
-        namespaces
-            .create(&PostParams::default(), &namespace)
-            .await?;
-    }
-    let create = |number: usize| {
-        let spec = TaskStoreClusterSpec::default();
-        let cluster = TaskStoreCluster::new(&format!("store-{number}"), spec);
-        let namespace = team(number / CLUSTERS_PER_NAMESPACE);
-        let api: Api<TaskStoreCluster> = Api::namespaced(plane.client.clone(), &namespace);
-        async move { api.create(&PostParams::default(), &cluster).await.map(drop) }
+pub async fn measure(
+    plane: &ControlPlane,
+    stage: &Stage,
+    binary: &Binary,
+    clusters: usize,
+) -> Result<()> {
+    let client = &plane.client;
+    let groups = Vec::from_iter((0..clusters.div_ceil(CLUSTERS_PER_NAMESPACE)).map(Group));
+    for_each(&groups, |group| create_team(client, *group)).await?;
+    let site = |number: usize| {
+        let group = Group(number / CLUSTERS_PER_NAMESPACE);
+        stage.add_to(group, &team(group), &format!("store-{number}"))
     };
-    let created = stream::iter((0..clusters).map(create)).buffer_unordered(AT_ONCE);
-    created.try_collect::<()>().await?;
+    let sites = Vec::from_iter((0..clusters).map(site));
+    for_each(&sites, |site| create_store(site)).await?;
+    let bystander = stage.add_to(Group(0), &team(Group(0)), BYSTANDER);
+    let cluster = json!({"metadata": {"name": BYSTANDER}, "spec": {"replicas": 1}});
+    let (api, how) = (bystander.api::<TaskStoreCluster>(), PostParams::default());
+    api.create(&how, &from_value(cluster)?).await?;
 
+    let is_settled = |metrics: &Metrics| {
+        metrics.clusters("Ready", "True") > clusters
+            && metrics.clusters("Progressing", "False") > clusters
+            && metrics.clusters("BackupReady", "True") == clusters
+            && metrics.clusters("BackupVerified", "True") == clusters
+            && sites.iter().all(|site| site.is_shipping())
+    };
+    println!(
+        "one operator, {clusters} stores. Targets at 1000: a peak of 256 MiB, and an edit within 10 s"
+    );
+    println!("{COLUMNS}");
     let first = Operator::start(plane, binary, "first")?;
-    let made = first.settle(&api, clusters).await?;
+    let run = Run::of(plane, stage, &first);
+    run.phase("creation", None, run.until(is_settled)).await?;
     first.end().await?;
+    for_each(&sites, |site| add_older_backups(site)).await?;
+
     let operator = Operator::start(plane, binary, "second")?;
-    let settled = operator.settle(&api, clusters).await?;
-
-    let (writes, reconciles) = (writes(&plane.client).await?, operator.reconciles().await?);
-    tokio::time::sleep(WATCHED).await;
-    let writes = self::writes(&plane.client).await? - writes;
-    let idle_reconciles = operator.reconciles().await? - reconciles;
-    let resident = operator.resident_mib()?;
-
-    let (reconciles, busy) = (operator.reconciles().await?, operator.cpu_seconds()?);
-    for round in 0..ROUNDS {
-        touch(&api, round).await?;
-        operator.settle(&api, clusters).await?;
+    let run = Run::of(plane, stage, &operator);
+    run.phase("restart", None, run.until(is_settled)).await?;
+    let watched = WATCHED_PER_CLUSTER * u32::try_from(clusters)?;
+    let rest = || async {
+        sleep(watched).await;
+        Ok(())
+    };
+    // A new operator still has work after it has reconnected.
+    run.phase("warm-up", None, rest()).await?;
+    run.phase("rest", None, rest()).await?;
+    let declared = Api::<TaskStoreNamespace>::all(client.clone());
+    for it in declared.list(&ListParams::default()).await? {
+        if !is_true(
+            &it.status.unwrap_or_default().conditions,
+            ConditionType::Ready,
+        ) {
+            bail!(
+                "a TaskStoreNamespace in {:?} is not Ready",
+                it.metadata.namespace
+            );
+        }
     }
-    let reconciles = operator.reconciles().await? - reconciles;
-    let per_second = reconciles / (operator.cpu_seconds()? - busy);
-    let highest = operator.resident_mib()?;
-    operator.end().await?;
+    run.phase("node churn", Some(&bystander), churn(client, watched))
+        .await?;
+    let lose_zone = async {
+        sites.iter().for_each(|site| site.lose_zone());
+        for_each(&groups, |group| group.taint_lost_node(client)).await?;
+        run.until(|metrics| is_settled(metrics) && sites.iter().all(|site| site.has_healed()))
+            .await
+    };
+    run.phase("lost zone", Some(&bystander), lose_zone).await?;
+    operator.end().await
+}
 
-    let seconds = WATCHED.as_secs();
-    println!("one operator, {clusters} clusters of 3        measured   aim at 1000");
-    println!(
-        "all made, from nothing                  {:>8.1} s             -",
-        made.as_secs_f64()
-    );
-    println!(
-        "all settled after a cold start          {:>8.1} s        <= 30 s",
-        settled.as_secs_f64()
-    );
-    println!("passes with nothing to do, one core     {per_second:>8.0} /s     >= 500 /s");
-    println!("resident at rest                        {resident:>8.0} MiB   <= 128 MiB");
-    println!("resident after those passes             {highest:>8.0} MiB   <= 128 MiB");
-    println!("writes to the API in {seconds} s at rest        {writes:>8.0}             0");
-    println!(
-        "passes in {seconds} s at rest                   {idle_reconciles:>8.0}             0"
-    );
+/// `heap` is the anonymous part of `resident`. `cores` is the operator's CPU time per second. The next five are per
+/// second too: `dials` are connections to members. `edit` is the longest delay of an edit, and `load` the machine's.
+const COLUMNS: &str = "phase       seconds peak MiB resident   heap  cores reconciles  reads watches writes  dials edit s   load";
+
+struct Run<'a> {
+    plane: &'a ControlPlane,
+    stage: &'a Stage,
+    operator: &'a Operator,
+}
+
+impl<'a> Run<'a> {
+    fn of(plane: &'a ControlPlane, stage: &'a Stage, operator: &'a Operator) -> Self {
+        Self {
+            plane,
+            stage,
+            operator,
+        }
+    }
+
+    /// The operator does not respond right after its start.
+    async fn metrics(&self) -> Metrics {
+        self.operator.metrics().await.unwrap_or_default()
+    }
+
+    async fn until(&self, is_done: impl Fn(&Metrics) -> bool) -> Result<()> {
+        while !is_done(&self.metrics().await) {
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(())
+    }
+
+    async fn totals(&self) -> Result<[f64; 6]> {
+        let (cpu, reconciles) = (
+            self.operator.cpu_seconds()?,
+            self.metrics().await.reconciles(),
+        );
+        let requests = self.plane.audited_requests()?;
+        let dials = self.stage.connections();
+        let [reads, watches, writes, dials] =
+            [requests.reads, requests.watches, requests.writes, dials].map(|count| count as f64);
+        Ok([cpu, reconciles, reads, watches, writes, dials])
+    }
+
+    /// Prints one row of [`COLUMNS`] for the time that `work` takes.
+    async fn phase(
+        &self,
+        name: &str,
+        edited: Option<&Arc<Site>>,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        self.operator.reset_peak_memory()?;
+        let (before, start) = (self.totals().await?, Instant::now());
+        let work = tokio::time::timeout(TIMEOUT, work);
+        let (mut work, mut longest) = (std::pin::pin!(work), None);
+        let done = loop {
+            let edit = async {
+                sleep(LOOK_EVERY).await;
+                match edited {
+                    Some(site) => edit(site).await.map(Some),
+                    None => Ok(None),
+                }
+            };
+            let mut edit = std::pin::pin!(edit);
+            tokio::select! {
+                // The last edit may be the slowest.
+                done = &mut work => {
+                    longest = longest.max(edit.await?);
+                    break done;
+                }
+                delay = &mut edit => longest = longest.max(delay?),
+            }
+        };
+        done.with_context(|| format!("{name} has not ended:\n{}", tail(&self.operator.log)))??;
+        let (seconds, after) = (start.elapsed().as_secs_f64(), self.totals().await?);
+        let [cores, reconciles, reads, watches, writes, dials] =
+            std::array::from_fn(|at| (after[at] - before[at]) / seconds);
+        let [peak, resident, heap] =
+            ["VmHWM", "VmRSS", "RssAnon"].map(|field| self.operator.memory_mib(field));
+        let edit = longest.map_or("-".into(), |it| format!("{:.1}", it.as_secs_f64()));
+        let load = std::fs::read_to_string("/proc/loadavg")?;
+        println!(
+            "{name:<11} {seconds:>7.0} {:>8.0} {:>8.0} {:>6.0} {cores:>6.2} {reconciles:>10.1} {reads:>6.1} \
+             {watches:>7.1} {writes:>6.1} {dials:>6.1} {edit:>6} {:>6}",
+            peak?,
+            resident?,
+            heap?,
+            load.split(' ').next().unwrap_or_default(),
+        );
+        Ok(())
+    }
+}
+
+async fn for_each<'a, T, F: Future<Output = Result<()>>>(
+    items: &'a [T],
+    act: impl Fn(&'a T) -> F,
+) -> Result<()> {
+    let done = stream::iter(items).map(act).buffer_unordered(AT_ONCE);
+    done.try_collect().await
+}
+
+fn team(group: Group) -> String {
+    format!("team-{}", group.0)
+}
+
+async fn create_team(client: &Client, group: Group) -> Result<()> {
+    let namespace = from_value(json!({"metadata": {"name": team(group)}}))?;
+    let namespaces = Api::<Namespace>::all(client.clone());
+    namespaces
+        .create(&PostParams::default(), &namespace)
+        .await?;
+    group.create_nodes(client).await
+}
+
+async fn create_store(site: &Site) -> Result<()> {
+    let (metadata, how) = (json!({"name": site.name}), PostParams::default());
+    let cluster = json!({"metadata": metadata, "spec": {
+        "backup": {"destination": {"url": "s3://backups/taskstore"}, "jitter": "2h"},
+        "replacement": {"after": "10s"},
+    }});
+    let clusters = site.api::<TaskStoreCluster>();
+    clusters.create(&how, &from_value(cluster)?).await?;
+    let declared = json!({"metadata": metadata, "spec": {
+        "cluster": {"name": site.name},
+        "queues": {
+            "invoices": {"maxConcurrency": 10, "retention": "2d"},
+            "mail": {"rateLimit": 100, "ratePeriod": "1m"},
+        },
+        "schedules": {"nightly": {"cron": "30 2 * * *", "queue": "invoices", "task": {"kind": "close-day"}}},
+    }});
+    let namespaces = site.api::<TaskStoreNamespace>();
+    namespaces.create(&how, &from_value(declared)?).await?;
     Ok(())
 }
 
-fn team(number: usize) -> String {
-    format!("team-{number}")
+/// Copies a store's first backup, as if it had been running for two weeks.
+async fn add_older_backups(site: &Site) -> Result<()> {
+    let (api, how) = (site.api::<TaskStoreBackup>(), PostParams::default());
+    let all = api.list(&ListParams::default()).await?;
+    let first = all.into_iter().find(|it| it.spec.cluster == site.name);
+    let first = first.with_context(|| format!("{} has no backup", site.name))?;
+    let copies = (1..BACKUPS).map(async |days| {
+        let at = Timestamp::now() - SignedDuration::from_hours(24 * days);
+        let name = names::scheduled_backup(&site.name, 1, at);
+        let copy = TaskStoreBackup::new(&name, first.spec.clone());
+        let mut copy = api.create(&how, &copy).await?;
+        copy.status.clone_from(&first.status);
+        api.replace_status(&name, &how, &copy).await
+    });
+    try_join_all(copies).await?;
+    Ok(())
 }
 
-async fn touch(api: &Api<TaskStoreCluster>, round: usize) -> Result<()> {
-    let note = json!({ "metadata": { "annotations": { "round": round.to_string() } } });
-    let clusters = api.list_metadata(&ListParams::default()).await?;
-    let touch = |(namespace, name): (String, String)| {
-        let api: Api<TaskStoreCluster> = Api::namespaced(api.clone().into_client(), &namespace);
-        let note = &note;
-        async move {
-            let patch = Patch::Merge(note);
-            api.patch_metadata(&name, &PatchParams::default(), &patch)
-                .await
-                .map(drop)
-        }
+async fn churn(client: &Client, duration: Duration) -> Result<()> {
+    let (start, mut ticks) = (
+        Instant::now(),
+        tokio::time::interval(NODE_EVENT_EVERY * CHURN_EVENTS),
+    );
+    while start.elapsed() < duration {
+        ticks.tick().await;
+        fleet::churn(client, "spot").await?;
+    }
+    Ok(())
+}
+
+/// Changes `spec.service`, and returns how long the Service takes to follow.
+async fn edit(site: &Site) -> Result<Duration> {
+    let (start, stamp) = (Instant::now(), Timestamp::now().to_string());
+    let patch = Patch::Merge(json!({"spec": {"service": {"annotations": {"edited": stamp}}}}));
+    let clusters = site.api::<TaskStoreCluster>();
+    clusters
+        .patch(&site.name, &PatchParams::default(), &patch)
+        .await?;
+    let follows = |service: Option<&Service>| {
+        service.is_some_and(|it| it.annotations().get("edited") == Some(&stamp))
     };
-    let names = clusters.iter();
-    let names = names.map(|found| (found.namespace().unwrap_or_default(), found.name_any()));
-    Ok(stream::iter(names.map(touch))
-        .buffer_unordered(AT_ONCE)
-        .try_collect()
-        .await?)
-}
-
-struct Operator {
-    process: Child,
-    pid: u32,
-    port: u16,
-    client: Client,
-    log: std::path::PathBuf,
-}
-
-impl Operator {
-    fn start(plane: &ControlPlane, binary: &Binary, name: &str) -> Result<Self> {
-        let [port] = free_ports()?;
-        let process = binary.start(&Settings {
-            name,
-            lease: name,
-            kubeconfig: &plane.kubeconfig,
-            namespace: None,
-            metrics_port: port,
-        })?;
-        let pid = process.id().context("it has ended at once")?;
-        let metrics = kube::Config::new(format!("http://127.0.0.1:{port}").parse()?);
-        Ok(Self {
-            process,
-            pid,
-            port,
-            client: Client::try_from(metrics)?,
-            log: binary.log(name),
-        })
-    }
-
-    async fn end(mut self) -> Result<()> {
-        let ended = self.process.try_wait()?;
-        ensure!(
-            ended.is_none(),
-            "the operator has ended by itself:\n{}",
-            tail(&self.log)
-        );
-        Ok(self.process.kill().await?)
-    }
-
-    /// Waits until every cluster is settled and no reconcile is made any more. Returns how long the last reconcile was
-    /// after the call.
-    async fn settle(&self, api: &Api<TaskStoreCluster>, clusters: usize) -> Result<Duration> {
-        let start = Instant::now();
-        let (mut last, mut reconciles) = (start, 0.0);
-        while start.elapsed() < TIMEOUT {
-            tokio::time::sleep(LOOK_EVERY).await;
-            // The operator does not respond right after its start.
-            let now = self.reconciles().await.unwrap_or(0.0);
-            if now != reconciles {
-                (last, reconciles) = (Instant::now(), now);
-            } else if reconciles >= clusters as f64
-                && last.elapsed() > REST
-                && are_settled(api).await?
-            {
-                return Ok(last - start);
-            }
-        }
-        anyhow::bail!("not all settled after {TIMEOUT:?}:\n{}", tail(&self.log))
-    }
-
-    async fn reconciles(&self) -> Result<f64> {
-        let text = text(&self.client, "/metrics").await;
-        let text = text.with_context(|| format!("metrics on port {}", self.port))?;
-        Ok(sum(&text, "taskstore_operator_reconciles_total", |_| true))
-    }
-
-    fn resident_mib(&self) -> Result<f64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));
-        Ok(kib.context("no VmRSS")?.parse::<f64>()? / 1_024.0)
-    }
-
-    fn cpu_seconds(&self) -> Result<f64> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
-        // The name of the process may contain spaces, so fields are counted behind it. User and system time
-        // are the 14th and 15th field of the whole line.
-        let (_, rest) = stat.rsplit_once(") ").context("no end of the name")?;
-        let ticks = rest.split(' ').skip(11).take(2).map(str::parse::<f64>);
-        Ok(ticks.sum::<Result<f64, _>>()? / TICKS)
-    }
-}
-
-async fn are_settled(api: &Api<TaskStoreCluster>) -> Result<bool> {
-    let clusters = api.list(&ListParams::default()).await?;
-    Ok(clusters.iter().all(|cluster| {
-        let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-        let conditions: Vec<_> = conditions.cloned().collect();
-        let says = |kind, word: &str| get(&conditions, kind).is_some_and(|it| it.status == word);
-        says(ConditionType::Ready, "True") && says(ConditionType::Progressing, "False")
-    }))
-}
-
-/// Returns the number of all writes to the API server, except those to Leases, because each leader keeps
-/// renewing its own.
-async fn writes(client: &Client) -> Result<f64> {
-    let text = text(client, "/metrics").await?;
-    let verbs = ["POST", "PUT", "PATCH", "APPLY", "DELETE"];
-    Ok(sum(&text, "apiserver_request_total", |labels| {
-        verbs
-            .iter()
-            .any(|verb| labels.contains(&format!("verb=\"{verb}\"")))
-            && !labels.contains("resource=\"leases\"")
-    }))
-}
-
-async fn text(client: &Client, path: &str) -> Result<String> {
-    let request = axum::http::Request::get(path).body(Vec::new())?;
-    Ok(client.request_text(request).await?)
-}
-
-/// Adds up all series of a metric whose labels `counts` accepts.
-fn sum(text: &str, metric: &str, counts: impl Fn(&str) -> bool) -> f64 {
-    let series = text
-        .lines()
-        .filter_map(|line| line.strip_prefix(metric)?.strip_prefix('{'));
-    let values = series.filter_map(|line| line.rsplit_once("} "));
-    let values = values.filter(|(labels, _)| counts(labels));
-    values
-        .filter_map(|(_, value)| value.trim().parse::<f64>().ok())
-        .sum()
+    let followed = await_condition(site.api::<Service>(), &site.name, follows);
+    let followed = tokio::time::timeout(TIMEOUT, followed).await;
+    followed.context("the Service has not followed its spec")??;
+    Ok(start.elapsed())
 }

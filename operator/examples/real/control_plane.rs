@@ -19,16 +19,25 @@ use tokio::process::{Child, Command};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-const TOKEN: &str = "everything";
+/// Both users are cluster admins, and each one's token is its name.
+pub const TESTER: &str = "tester";
+const AUDITED: &str = "audited";
 /// For garbage collection, PDB status and PVC protection.
 const CONTROLLERS: &str = "garbage-collector-controller,disruption-controller,persistentvolumeclaim-protection-controller";
 
 pub struct ControlPlane {
     pub client: Client,
-    /// A cluster-admin kubeconfig.
-    pub kubeconfig: PathBuf,
+    /// Requests with this kubeconfig are counted.
+    pub audited_kubeconfig: PathBuf,
     dir: TempDir,
     processes: Vec<Child>,
+}
+
+#[derive(Default)]
+pub struct Requests {
+    pub reads: usize,
+    pub watches: usize,
+    pub writes: usize,
 }
 
 impl ControlPlane {
@@ -37,10 +46,15 @@ impl ControlPlane {
         let dir = tempfile::tempdir()?;
         let file = |name: &str| dir.path().join(name).display().to_string();
         let [etcd, peers, port] = free_ports()?;
-        std::fs::write(
-            file("tokens"),
-            format!("{TOKEN},tester,tester,system:masters\n"),
-        )?;
+        let tokens = [TESTER, AUDITED].map(|user| format!("{user},{user},{user},system:masters\n"));
+        std::fs::write(file("tokens"), tokens.concat())?;
+        let policy = serde_json::json!({
+            "apiVersion": "audit.k8s.io/v1",
+            "kind": "Policy",
+            "omitStages": ["RequestReceived", "ResponseStarted"],
+            "rules": [{"level": "Metadata", "users": [AUDITED]}],
+        });
+        std::fs::write(file("audit-policy"), policy.to_string())?;
         let accounts = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         std::fs::write(file("accounts.key"), accounts.serialize_pem())?;
         std::fs::write(file("accounts.pub"), accounts.public_key_pem())?;
@@ -49,7 +63,9 @@ impl ControlPlane {
             "server: https://127.0.0.1:{port}, certificate-authority: {}",
             file("apiserver.crt")
         );
-        write_kubeconfig(&kubeconfig, &server)?;
+        write_kubeconfig(&kubeconfig, &server, TESTER)?;
+        let audited_kubeconfig = dir.path().join("audited-kubeconfig");
+        write_kubeconfig(&audited_kubeconfig, &server, AUDITED)?;
 
         let start = |name: &str, arguments: &[String]| {
             let log = File::create(dir.path().join(name))?;
@@ -99,6 +115,10 @@ impl ControlPlane {
                     ),
                     "--service-cluster-ip-range=10.96.0.0/16".to_owned(),
                     "--profiling=false".to_owned(),
+                    format!("--audit-policy-file={}", file("audit-policy")),
+                    format!("--audit-log-path={}", file("audit")),
+                    "--audit-log-format=legacy".to_owned(),
+                    "--audit-log-maxsize=100000".to_owned(),
                 ],
             )?,
         ];
@@ -120,7 +140,7 @@ impl ControlPlane {
         )?);
         Ok(Self {
             client,
-            kubeconfig,
+            audited_kubeconfig,
             dir,
             processes,
         })
@@ -129,6 +149,22 @@ impl ControlPlane {
     /// Returns the directory for the logs and kubeconfigs of tested operators.
     pub fn dir(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// Counts the finished requests of `audited_kubeconfig`.
+    pub fn audited_requests(&self) -> Result<Requests> {
+        let mut requests = Requests::default();
+        for line in std::fs::read_to_string(self.dir().join("audit"))?.lines() {
+            let verb = line.split(' ').find_map(|it| it.strip_prefix("method="));
+            match verb.map(|verb| verb.trim_matches('"')) {
+                Some("get" | "list") => requests.reads += 1,
+                Some("watch") => requests.watches += 1,
+                Some(_) => requests.writes += 1,
+                // The API server is still writing this line.
+                None => {}
+            }
+        }
+        Ok(requests)
     }
 
     pub async fn stop(mut self) {
@@ -140,12 +176,12 @@ impl ControlPlane {
 }
 
 /// Writes a kubeconfig. `cluster` holds the fields of its cluster, in YAML's short form.
-pub fn write_kubeconfig(path: &Path, cluster: &str) -> Result<()> {
+pub fn write_kubeconfig(path: &Path, cluster: &str, token: &str) -> Result<()> {
     let text = format!(
         "apiVersion: v1
 kind: Config
 clusters: [{{ name: real, cluster: {{ {cluster} }} }}]
-users: [{{ name: tester, user: {{ token: {TOKEN} }} }}]
+users: [{{ name: tester, user: {{ token: {token} }} }}]
 contexts: [{{ name: real, context: {{ cluster: real, user: tester }} }}]
 current-context: real
 "

@@ -19,7 +19,7 @@ use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 
-use crate::control_plane::{tail, write_kubeconfig};
+use crate::control_plane::{TESTER, tail, write_kubeconfig};
 use crate::effects::Effects;
 use crate::objects::held;
 use crate::process::{Binary, Settings};
@@ -199,7 +199,7 @@ impl Run<'_> {
             .stage
             .count(&self.namespace, self.effects.clone());
         let gate = proxy::open(client.clone(), self.effects.clone()).await?;
-        write_kubeconfig(&self.kubeconfig(), &format!("server: \"{gate}\""))?;
+        write_kubeconfig(&self.kubeconfig(), &format!("server: \"{gate}\""), TESTER)?;
         self.start("first")
     }
 

@@ -12,11 +12,14 @@
 //! process does. Every case must end on the real API server as it ends in the model.
 
 mod benchmark;
+mod bucket;
 mod control_plane;
 mod crashes;
 mod effects;
+mod fleet;
 mod members;
 mod objects;
+mod probes;
 mod process;
 mod proxy;
 mod site;
@@ -45,7 +48,7 @@ struct Arguments {
     /// Path of the operator binary.
     #[arg(long)]
     operator: PathBuf,
-    /// Number of clusters for the figures.
+    /// Number of clusters for the measurements.
     #[arg(long, default_value_t = 50)]
     clusters: usize,
     /// Name of the only case to run with crashes, like `create-3`. Default: all.
@@ -59,7 +62,8 @@ struct Arguments {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
     Crashes,
-    Figures,
+    #[value(alias = "figures")]
+    Measurements,
 }
 
 #[tokio::main]
@@ -84,8 +88,8 @@ async fn run(plane: &ControlPlane, arguments: &Arguments) -> Result<()> {
         file: arguments.operator.clone(),
         dir: plane.dir().to_owned(),
     };
-    if wants(Part::Figures) {
-        benchmark::measure(plane, &binary, arguments.clusters).await?;
+    if wants(Part::Measurements) {
+        benchmark::measure(plane, &stage, &binary, arguments.clusters).await?;
     }
     if wants(Part::Crashes) {
         let crashes = Crashes {

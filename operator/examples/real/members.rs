@@ -11,12 +11,13 @@ use anyhow::{Context, Result, anyhow};
 use crds::MemberId;
 use crds::names::{self, ADMIN_PORT};
 use crds::status::{Health, LogId};
-use futures::Stream;
+use futures::{Stream, StreamExt, stream};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
+use operator::clients::calls::DIAL_TIMEOUT;
 use operator::resources::secret::{CA_CERTIFICATE, PEER_CERTIFICATE, PEER_KEY, entry};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -29,6 +30,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::LazyConfigAcceptor;
 use tonic::{Request, Response, Status};
 
+use crate::bucket;
 use crate::effects::Effects;
 use crate::site::{ADDRESS, Site};
 use crate::stage::Stage;
@@ -59,7 +61,21 @@ async fn serve(stage: &Stage, socket: TcpStream) -> Result<()> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let name = hello.client_hello().server_name().map(str::to_owned);
     let simulated = stage.simulated(&name.context("no server name")?)?;
-    let config = certificate(&stage.client, &simulated.site, simulated.member).await?;
+    let (site, member) = (&simulated.site, simulated.member);
+    if site.is_off(member) {
+        // A dead node sends nothing, so the operator has to time out.
+        tokio::time::sleep(2 * DIAL_TIMEOUT).await;
+        return Ok(());
+    }
+    let certificates = || site.certificates.lock().expect("nothing panics with it");
+    let known = certificates().get(&member).cloned();
+    let config = match known {
+        Some(config) => config,
+        None => certificate(&stage.client, site, member).await?,
+    };
+    if site.group.is_some() {
+        certificates().insert(member, config.clone());
+    }
     let stream = hello.into_stream(config).await?;
     let router = tonic::service::Routes::new(AdminServer::new(simulated)).into_axum_router();
     Builder::new(TokioExecutor::new())
@@ -138,7 +154,7 @@ impl Admin for SimulatedMember {
     ) -> RpcResult<Self::WatchStatusStream> {
         let (site, member) = (self.site.clone(), self.member);
         let begin = (site.changes.subscribe(), None);
-        let stream = futures::stream::unfold(begin, move |(mut changes, last)| {
+        let stream = stream::unfold(begin, move |(mut changes, last)| {
             let site = site.clone();
             async move {
                 let said_at = tokio::time::Instant::now();
@@ -146,7 +162,10 @@ impl Admin for SimulatedMember {
                     changes.borrow_and_update();
                     let report = site.report(member)?;
                     if last.as_ref() != Some(&report) || said_at.elapsed() >= STATUS_EVERY {
-                        let message = status(&report);
+                        let mut message = status(&report);
+                        if let Some(raft) = message.raft.as_mut().filter(|_| site.group.is_some()) {
+                            raft.recent_hashes = bucket::recent_hashes();
+                        }
                         return Some((Ok(message), (changes, Some(report))));
                     }
                     let next = said_at + STATUS_EVERY;
@@ -286,11 +305,13 @@ impl Admin for SimulatedMember {
         Err(Status::unimplemented("SetQuotas"))
     }
 
+    /// Every item is already as declared.
     async fn apply_namespace(
         &self,
-        _: Request<v1::ApplyNamespaceRequest>,
+        request: Request<v1::ApplyNamespaceRequest>,
     ) -> RpcResult<v1::ApplyNamespaceResponse> {
-        Err(Status::unimplemented("ApplyNamespace"))
+        let items = vec![v1::AppliedItem::default(); request.get_ref().items.len()];
+        Ok(Response::new(v1::ApplyNamespaceResponse { items }))
     }
 
     async fn set_takeover(
@@ -320,15 +341,17 @@ impl Admin for SimulatedMember {
         Err(without_tasks())
     }
 
-    async fn backup(&self, _: Request<v1::BackupRequest>) -> RpcResult<Self::BackupStream> {
-        Err(without_tasks())
+    async fn backup(&self, request: Request<v1::BackupRequest>) -> RpcResult<Self::BackupStream> {
+        let cluster_id = self.site.cluster_id().unwrap_or_default();
+        let done = bucket::completed(request.into_inner().name, cluster_id, self.member);
+        Ok(Response::new(stream::iter([Ok(done)]).boxed()))
     }
 
     async fn check_destination(
         &self,
         _: Request<v1::CheckDestinationRequest>,
     ) -> RpcResult<v1::CheckDestinationResponse> {
-        Err(without_tasks())
+        Ok(Response::new(v1::CheckDestinationResponse::default()))
     }
 
     async fn find_predecessors(
@@ -338,15 +361,31 @@ impl Admin for SimulatedMember {
         Err(without_tasks())
     }
 
-    async fn ship_log(&self, _: Request<v1::ShipLogRequest>) -> RpcResult<Self::ShipLogStream> {
-        Err(without_tasks())
+    async fn ship_log(
+        &self,
+        request: Request<v1::ShipLogRequest>,
+    ) -> RpcResult<Self::ShipLogStream> {
+        if request.get_ref().destination.is_none() {
+            return Ok(Response::new(stream::empty().boxed()));
+        }
+        let (site, member) = (self.site.clone(), self.member);
+        let begin = (site.shippers.clone(), Duration::ZERO);
+        let stream = stream::unfold(begin, move |(shipper, pause)| {
+            let site = site.clone();
+            async move {
+                tokio::time::sleep(pause).await;
+                let next = (shipper, bucket::SHIP_EVERY);
+                (!site.is_off(member)).then(|| (Ok(bucket::shipped()), next))
+            }
+        });
+        Ok(Response::new(stream.boxed()))
     }
 
     async fn prune_backups(
         &self,
         _: Request<v1::PruneBackupsRequest>,
     ) -> RpcResult<v1::PruneBackupsResponse> {
-        Err(without_tasks())
+        Ok(Response::new(v1::PruneBackupsResponse::default()))
     }
 }
 

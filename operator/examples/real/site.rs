@@ -7,6 +7,7 @@
 //! ```
 
 use operator::actions::Action;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -16,12 +17,15 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Binding, ObjectReference, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use operator::observe::objects;
 use operator::world::{Lifecycle, Observed, PodPhase, Report};
+use rustls::ServerConfig;
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
+use crate::bucket;
+use crate::fleet::{Group, model_node};
 use crate::world::{Disk, NODES, Rejected, World};
 
 /// The address of every pod. The server name in the TLS handshake tells the members apart.
@@ -34,6 +38,12 @@ pub struct Site {
     client: Client,
     pub namespace: String,
     pub name: String,
+    /// Set in a benchmark.
+    pub group: Option<Group>,
+    /// Filled in a benchmark, where a request for each handshake would load the API server.
+    pub certificates: Mutex<BTreeMap<MemberId, Arc<ServerConfig>>>,
+    /// Each open log shipping stream holds a clone.
+    pub shippers: Arc<()>,
     id: OnceLock<String>,
     world: Mutex<World>,
     /// Held from reading the API server's objects until the result is written, so that no two turns overlap.
@@ -43,11 +53,19 @@ pub struct Site {
 }
 
 impl Site {
-    pub fn open(client: Client, namespace: String, name: String) -> Arc<Self> {
+    pub fn open(
+        client: Client,
+        namespace: String,
+        name: String,
+        group: Option<Group>,
+    ) -> Arc<Self> {
         let site = Arc::new(Self {
             client,
             namespace,
             name,
+            group,
+            certificates: Mutex::default(),
+            shippers: Arc::default(),
             id: OnceLock::new(),
             world: Mutex::new(World::new()),
             turn: tokio::sync::Mutex::default(),
@@ -77,6 +95,31 @@ impl Site {
         let world = self.world();
         let mut reports = world.raft.reports(&world.objects, &world.disks);
         reports.remove(&member)?.report.map(|report| *report)
+    }
+
+    pub fn is_shipping(&self) -> bool {
+        Arc::strong_count(&self.shippers) > 1
+    }
+
+    pub fn lose_zone(&self) {
+        let group = self.group.expect("only a group has zones");
+        self.world().kill_node(group.lost_node());
+        self.changes.send_replace(());
+        self.wake();
+    }
+
+    /// Whether the member's node has no power.
+    pub fn is_off(&self, member: MemberId) -> bool {
+        let world = self.world();
+        let node = world.objects.pod_of(member).and_then(|it| it.node.as_ref());
+        node.is_some_and(|node| world.dead.contains(node))
+    }
+
+    /// Whether all members of the configuration serve.
+    pub fn has_healed(&self) -> bool {
+        let world = self.world();
+        let mut members = world.raft.config.iter().flat_map(|it| it.members());
+        members.all(|member| world.serves(member))
     }
 
     /// Runs an admin call on the current state. Returns its response, and whether it has changed anything.
@@ -143,6 +186,10 @@ impl Site {
             (before, world.objects.clone())
         };
         for (name, pod) in &after.pods {
+            // The end of a pod on a dead node is never confirmed.
+            if pod.lifecycle == Lifecycle::Deleting && self.is_off(pod.member) {
+                continue;
+            }
             unless_gone(self.write_pod(&before.pods[name], pod).await)?;
         }
         for (name, volume) in &after.volumes {
@@ -159,7 +206,7 @@ impl Site {
         Ok(())
     }
 
-    fn api<K>(&self) -> Api<K>
+    pub fn api<K>(&self) -> Api<K>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
     {
@@ -183,6 +230,15 @@ impl Site {
             return Ok(false);
         };
         let uid = cluster.metadata.uid.clone().unwrap_or_default();
+        let restore_test = crds::names::drill(&self.name);
+        let is_new_test = |pod: &Pod| {
+            let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+            pod.name_any() == restore_test && phase == Some("Pending")
+        };
+        if pods.iter().any(is_new_test) {
+            let status = bucket::passed(&uid);
+            unless_gone(self.patch_status::<Pod>(&restore_test, status).await)?;
+        }
         let mut world = self.world();
         let claims = claims.items.iter();
         let volumes = claims.filter_map(|claim| objects::volume(claim, &uid));
@@ -191,6 +247,9 @@ impl Site {
             .collect();
         let pods = pods.items.iter().filter_map(|pod| objects::pod(pod, &uid));
         world.objects.pods = pods.map(|pod| (pod.name.clone(), pod)).collect();
+        for pod in world.objects.pods.values_mut() {
+            pod.node = pod.node.as_deref().map(|node| model_node(node).to_owned());
+        }
         world.objects.budget = budget.map(|found| objects::budget(&found, &cluster, false));
         let volumes = world.objects.volumes.values();
         let disks: Vec<_> = volumes
@@ -244,7 +303,7 @@ impl Site {
         binding.metadata.name = Some(pod.to_owned());
         binding.target = ObjectReference {
             kind: Some("Node".into()),
-            name: Some(node.to_owned()),
+            name: Some(self.group.map_or(node.to_owned(), |group| group.node(node))),
             ..ObjectReference::default()
         };
         let how = PostParams::default();

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::fmt::Debug;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result};
@@ -17,6 +18,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::effects::Effects;
+use crate::fleet::Group;
 use crate::members::{self, SimulatedMember};
 use crate::site::Site;
 
@@ -27,6 +29,7 @@ pub struct Stage {
     sites: Mutex<HashMap<Key, Arc<Site>>>,
     /// The effects that are counted, by the namespace of the operator.
     counted: Mutex<HashMap<String, Arc<Effects>>>,
+    connections: AtomicUsize,
 }
 
 impl Stage {
@@ -35,18 +38,33 @@ impl Stage {
             client,
             sites: Mutex::default(),
             counted: Mutex::default(),
+            connections: AtomicUsize::default(),
         });
-        tokio::spawn(stage.clone().watch::<TaskStoreCluster>());
-        tokio::spawn(stage.clone().watch::<Pod>());
-        tokio::spawn(stage.clone().watch::<PersistentVolumeClaim>());
-        tokio::spawn(stage.clone().watch::<PodDisruptionBudget>());
+        tokio::spawn(stage.clone().watch::<TaskStoreCluster>(false));
+        tokio::spawn(stage.clone().watch::<Pod>(true));
+        tokio::spawn(stage.clone().watch::<PersistentVolumeClaim>(true));
+        tokio::spawn(stage.clone().watch::<PodDisruptionBudget>(false));
         members::sync_streams(stage.clone()).await?;
         Ok(stage)
     }
 
     pub fn site(&self, namespace: &str, name: &str) -> Arc<Site> {
+        self.open_site(namespace, name, None)
+    }
+
+    /// Places a cluster on the nodes of a group. Call it before the cluster exists.
+    pub fn add_to(&self, group: Group, namespace: &str, name: &str) -> Arc<Site> {
+        self.open_site(namespace, name, Some(group))
+    }
+
+    /// Returns how many connections were made to members.
+    pub fn connections(&self) -> usize {
+        self.connections.load(Ordering::Relaxed)
+    }
+
+    fn open_site(&self, namespace: &str, name: &str, group: Option<Group>) -> Arc<Site> {
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        let open = || Site::open(self.client.clone(), namespace.clone(), name.clone());
+        let open = || Site::open(self.client.clone(), namespace.clone(), name.clone(), group);
         let key = (namespace.clone(), name.clone());
         lock(&self.sites).entry(key).or_insert_with(open).clone()
     }
@@ -57,6 +75,7 @@ impl Stage {
 
     /// Returns the member with this TLS server name, like `m1.i1.<cluster id>.taskstore`.
     pub fn simulated(&self, server_name: &str) -> Result<SimulatedMember> {
+        self.connections.fetch_add(1, Ordering::Relaxed);
         let unknown = || format!("{server_name} is nobody's");
         let mut parts = server_name.split('.');
         let mut number = |letter| parts.next()?.strip_prefix(letter)?.parse::<u32>().ok();
@@ -78,7 +97,8 @@ impl Stage {
         })
     }
 
-    async fn watch<K>(self: Arc<Self>)
+    /// A benchmark's sites follow only the kinds that nodes react to, to spare the API server.
+    async fn watch<K>(self: Arc<Self>, nodes_react: bool)
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
     {
@@ -95,7 +115,10 @@ impl Stage {
                 None if K::kind(&()) == TaskStoreCluster::kind(&()) => &own,
                 None => continue,
             };
-            self.site(&namespace, cluster).wake();
+            let site = self.site(&namespace, cluster);
+            if nodes_react || site.group.is_none() {
+                site.wake();
+            }
         }
     }
 }
