@@ -20,8 +20,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crds::TaskStoreCluster;
 use crds::names::{self, label};
+use crds::{TaskStoreBackup, TaskStoreCluster};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
 use k8s_openapi::api::core::v1::Node;
@@ -214,7 +214,11 @@ impl Watches<'_> {
             config_maps: self.ours(false),
             deployments: self.ours(false),
             budgets: self.ours(true),
-            backups: self.cache(self.events(watch_config()), Arc::new, true),
+            backups: self.cache(
+                self.events::<TaskStoreBackup>(watch_config()),
+                Packed::from,
+                true,
+            ),
             restores: self.cache(self.events(watch_config()), Arc::new, true),
             restores_elsewhere: Vec::new(),
             nodes: Nodes::default(),

@@ -1,5 +1,7 @@
 //! Publishes a Kubernetes Event for each notable action and status change.
 
+use std::sync::{Mutex, PoisonError};
+
 use crds::status::{BackupStatus, DrillOutcome};
 use crds::{TaskStoreCluster, TaskStoreClusterStatus, TaskStoreNamespace};
 use kube::Resource;
@@ -14,7 +16,16 @@ use crate::world::{Names, cluster_name, recorded};
 const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1_024;
 
-pub struct Events(Recorder);
+/// A recorder keeps every Event for minutes, to count repeats, and scans them all for each new one. So it is replaced
+/// after this many.
+const EVENTS_PER_RECORDER: usize = 400;
+
+pub struct Events {
+    client: kube::Client,
+    reporter: Reporter,
+    /// With the number of Events that it has published.
+    recorder: Mutex<(Recorder, usize)>,
+}
 
 impl Events {
     pub fn new(client: kube::Client, instance: String) -> Self {
@@ -22,7 +33,21 @@ impl Events {
             controller: "taskstore-operator".into(),
             instance: Some(instance),
         };
-        Self(Recorder::new(client, reporter))
+        let recorder = Mutex::new((Recorder::new(client.clone(), reporter.clone()), 0));
+        Self {
+            client,
+            reporter,
+            recorder,
+        }
+    }
+
+    fn recorder(&self) -> Recorder {
+        let mut current = self.recorder.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.1 == EVENTS_PER_RECORDER {
+            *current = (Recorder::new(self.client.clone(), self.reporter.clone()), 0);
+        }
+        current.1 += 1;
+        current.0.clone()
     }
 
     pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: ActionInfo) {
@@ -49,7 +74,7 @@ impl Events {
 
     /// Runs in the background, so that it never delays a reconcile.
     fn publish(&self, to: &impl Resource<DynamicType = ()>, event: Event) {
-        let (recorder, reference) = (self.0.clone(), to.object_ref(&()));
+        let (recorder, reference) = (self.recorder(), to.object_ref(&()));
         tokio::spawn(async move {
             if let Err(error) = recorder.publish(&event, &reference).await {
                 debug!(%error, "failed to publish event");

@@ -49,7 +49,7 @@ pub async fn fail_backups(
     now: Timestamp,
 ) -> Result<Option<Duration>> {
     let mut waits = Vec::new();
-    for object in caches.backups.of(key) {
+    for mut object in caches.backups.read_all(key) {
         let Some(seen) = backup(&object).filter(|seen| seen.is_open()) else {
             continue;
         };
@@ -59,10 +59,9 @@ pub async fn fail_backups(
             continue;
         }
         let message = format!("TaskStoreCluster {} not found in this namespace", key.1);
-        let mut wanted = object.as_ref().clone();
-        wanted.status = Some(failed(&seen, message).with_conditions(seen.generation, now));
-        let (namespace, context) = (Namespace::of(client, &wanted), "update backup status");
-        match namespace.replace_status(context, &wanted).await {
+        object.status = Some(failed(&seen, message).with_conditions(seen.generation, now));
+        let (namespace, context) = (Namespace::of(client, &object), "update backup status");
+        match namespace.replace_status(context, &object).await {
             // The watch event for the newer version triggers a retry.
             Ok(_) | Err(Error::Stale { .. }) => {}
             Err(error) => return Err(error),

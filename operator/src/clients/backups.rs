@@ -165,7 +165,7 @@ impl PendingRequest {
         let tls = self.tls.clone();
         self.send(slot, move |mut client, reporter| async move {
             end_shipping(&others, &tls, request.destination.clone()).await;
-            let stream = with_timeout(OPEN_TIMEOUT, client.ship_log(request)).await?;
+            let stream = with_timeout(OPEN_TIMEOUT, Box::pin(client.ship_log(request))).await?;
             follow_shipping(stream.into_inner(), &reporter).await?;
             let message = "the member stopped shipping the log";
             Err(Status::unavailable(message))

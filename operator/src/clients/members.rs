@@ -189,7 +189,7 @@ async fn read_stream(
     mut client: admin::Client,
     failures: &mut u32,
 ) -> Result<(), Status> {
-    let opened = client.watch_status(v1::WatchStatusRequest {});
+    let opened = Box::pin(client.watch_status(v1::WatchStatusRequest {}));
     let mut stream = with_timeout(DIAL_TIMEOUT, opened).await?.into_inner();
     members.with(key, |cluster| {
         if let Some(watched) = cluster.watched.get_mut(&member) {

@@ -12,10 +12,10 @@ impl Backups {
     /// `restores` come from all namespaces, because clones are often created in another one.
     pub fn of(
         cluster: &TaskStoreCluster,
-        backups: &[Arc<TaskStoreBackup>],
+        backups: &[TaskStoreBackup],
         restores: &[Arc<TaskStoreRestore>],
     ) -> Self {
-        let objects = backups.iter().filter_map(|one| backup(one));
+        let objects = backups.iter().filter_map(backup);
         let in_use = Vec::from_iter(restores.iter().filter_map(|one| reads(one, cluster)));
         Self {
             objects: objects.map(|one| (one.name.clone(), one)).collect(),

@@ -36,7 +36,7 @@ pub struct Caches {
     /// Nor for this one.
     pub deployments: Cache<Packed<Deployment>>,
     pub budgets: Cache<Packed<PodDisruptionBudget>>,
-    pub backups: Cache<Arc<TaskStoreBackup>>,
+    pub backups: Cache<Packed<TaskStoreBackup>>,
     pub restores: Cache<Arc<TaskStoreRestore>>,
     /// Restores in the other watched namespaces, if each namespace has its own watches. Any of them may read
     /// the backups of this one.
@@ -104,7 +104,7 @@ pub async fn observe(
     let elsewhere = caches.restores_elsewhere.iter();
     let all_restores = elsewhere.chain([&caches.restores]);
     let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.all()).collect();
-    let mut backups = Backups::of(cluster, &caches.backups.of(&own), &all_restores);
+    let mut backups = Backups::of(cluster, &caches.backups.read_all(&own), &all_restores);
     // An unknown restore in a namespace that cannot be watched may be reading any backup, so pruning waits until that
     // cache has synced.
     backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_synced);

@@ -4,11 +4,10 @@
 //! allowed to read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use crds::MemberId;
 use crds::names::{self, label};
+use crds::{MemberId, TaskStoreBackup, TaskStoreRestore};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -58,8 +57,8 @@ async fn caches(session: &Session) -> Result<Caches> {
         services: ours(session).await?,
         accounts: ours(session).await?,
         budgets: ours(session).await?,
-        backups: all(session).await?,
-        restores: all(session).await?,
+        backups: all::<TaskStoreBackup, _>(session).await?,
+        restores: all::<TaskStoreRestore, _>(session).await?,
         // Do not require permission to list ConfigMaps and nodes.
         ..Caches::default()
     })
@@ -71,7 +70,9 @@ async fn ours<K: Namespaced + ClusterObject>(session: &Session) -> Result<Cache<
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }
 
-async fn all<K: Namespaced + ClusterObject>(session: &Session) -> Result<Cache<Arc<K>>> {
+async fn all<K: Namespaced + ClusterObject + Into<V>, V: Clone>(
+    session: &Session,
+) -> Result<Cache<V>> {
     let found = session.api::<K>().list(&ListParams::default()).await;
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }
