@@ -101,7 +101,7 @@ pub fn checks() -> Vec<Check> {
             "conformance" [] "the four clients against real members and a fault proxy" => |coverage| conformance::check(Coverage::seed(coverage));
             "typescript" [Docs] "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
             "compat-clients" [] "earlier clients and their tests against today's code" => |coverage| compat::check_clients(Coverage::seed(coverage).is_some());
-            "work" [Docs] "`taskstore work` with PHP and Java apps" => |_| work();
+            "work" [Docs] "`taskstore work` with PHP and Java apps, and behind nginx" => |_| work();
             "packages" [Docs] "a first task from the wheels and npm packages, without Rust, and the test fixtures" => |_| packages::check();
             "azure" [] "backups against the Azure Storage emulator" => |_| azure();
             "upgrade" [Time] "rolling updates under load, from each supported version" => |_| upgrade();
@@ -210,7 +210,13 @@ async fn fuzz() -> Result<()> {
 
 async fn work() -> Result<()> {
     examples::check_manifest("docs/work.md", "shop.yaml")?;
-    crate::host::ensure_packages(&[("php-cli", "php"), ("default-jdk-headless", "javac")]).await?;
+    let packages = [
+        ("php-cli", "php"),
+        ("php-fpm", "/usr/share/doc/php-fpm"),
+        ("nginx", "/usr/sbin/nginx"),
+        ("default-jdk-headless", "javac"),
+    ];
+    crate::host::ensure_packages(&packages).await?;
     succeeded(&mut nextest::ignored(Suite::Work).await?).await
 }
 

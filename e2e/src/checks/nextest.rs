@@ -61,7 +61,7 @@ suites! {
     Outbox => "binary(postgres)",
     Soak => "binary(planted)",
     Upgrade => "binary(members) & test(/^upgrade::|::before_upgrade::/)",
-    Work => "binary(work) & test(/^apps::/)",
+    Work => "binary(work) & test(/^(apps|nginx)::/)",
 }
 
 /// The command for the ignored tests that belong to no suite. A seed selects a sample of the longest ones.

@@ -13,10 +13,11 @@ pub mod entry_name;
 pub mod file;
 pub mod names;
 pub mod protocol;
+pub mod rejection;
 mod setting;
 pub mod size;
 
 pub use self::setting::{
-    CRON_MACROS, InvalidValue, PAUSED, Setting, Values, changes, in_file_terms, in_resource_terms,
-    queue_settings, schedule_settings, settings, update,
+    CRON_MACROS, InvalidValue, PAUSED, Setting, Values, changes, in_resource_terms, queue_settings,
+    schedule_settings, settings, update,
 };

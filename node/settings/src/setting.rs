@@ -80,23 +80,19 @@ pub fn schedule_settings() -> impl Iterator<Item = Setting> {
     in_schedule(protocol::message(v1::SetScheduleRequest::NAME))
 }
 
+/// Returns the settings of queues, of schedules and of their tasks.
+pub(crate) fn all_settings() -> impl Iterator<Item = Setting> {
+    let nested = schedule_settings().filter_map(Setting::nested).flatten();
+    queue_settings().chain(schedule_settings()).chain(nested)
+}
+
 fn in_schedule(of: &'static protocol::Message) -> impl Iterator<Item = Setting> {
     settings(of).filter(|it| !NOT_IN_SCHEDULE.contains(&it.field.name))
 }
 
 /// Replaces the API and file names of queue and schedule settings in a text by their names in a resource.
 pub fn in_resource_terms(text: &str) -> String {
-    renamed(text, names::camel_case)
-}
-
-/// Likewise, by their names in a file, which flags share.
-pub fn in_file_terms(text: &str) -> String {
-    renamed(text, str::to_owned)
-}
-
-fn renamed(text: &str, spell: fn(&str) -> String) -> String {
-    let nested = schedule_settings().filter_map(Setting::nested).flatten();
-    let all = Vec::from_iter(queue_settings().chain(schedule_settings()).chain(nested));
+    let all = Vec::from_iter(all_settings());
     let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '_';
     let renamed = text.split_inclusive(is_separator).map(|part| {
         let word = part.trim_end_matches(is_separator);
@@ -104,7 +100,7 @@ fn renamed(text: &str, spell: fn(&str) -> String) -> String {
             .iter()
             .find(|it| it.field.name == word || it.name() == word)
         {
-            Some(setting) => spell(&setting.name()) + &part[word.len()..],
+            Some(setting) => names::camel_case(&setting.name()) + &part[word.len()..],
             None => part.to_owned(),
         }
     });

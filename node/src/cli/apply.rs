@@ -7,15 +7,16 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::Args;
-use taskstore_api::v1;
+use taskstore_api::{CallError, v1};
 
 use super::connection::{ClientOptions, Session};
 use super::declared::print_changes;
 use server::apply::{Desired, Item, Object, Omitted};
 use server::json::values;
-use settings::file::{self, Document, Entries, Queue, Schedule};
+use settings::file::{self, Entries, Queue, Schedule};
+use settings::rejection::in_file_terms;
 use settings::{Values, queue_settings};
 
 #[derive(Debug, Clone, Args)]
@@ -50,6 +51,22 @@ struct Files {
     /// `None` if no document has this section.
     queues: Option<BTreeMap<String, Queue>>,
     schedules: Option<BTreeMap<String, Schedule>>,
+    /// All files, for the spelling of their keys.
+    text: String,
+}
+
+impl Files {
+    /// Names the item, and the key as the files do.
+    fn explain(&self, item: &Item, error: anyhow::Error) -> anyhow::Error {
+        let error = match error.downcast::<CallError>() {
+            Ok(mut rejection) => {
+                rejection.message = in_file_terms(&rejection.message, &self.text);
+                rejection.into()
+            }
+            Err(invalid) => anyhow!(in_file_terms(&format!("{invalid:#}"), &self.text)),
+        };
+        error.context(item.to_string())
+    }
 }
 
 /// Checks everything first, so that an invalid entry anywhere prevents all changes.
@@ -60,14 +77,16 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Files) -> anyhow::Re
     }
     let items = items(desired, args.replace);
     for item in items.iter().filter(|_| !args.dry_run) {
-        item.check(store).await.with_context(|| item.to_string())?;
+        item.check(store)
+            .await
+            .map_err(|error| desired.explain(item, error))?;
     }
     for item in &items {
         let plan = match args.dry_run {
             true => item.check(store).await,
             false => item.apply(store).await,
         };
-        let plan = plan.with_context(|| item.to_string())?;
+        let plan = plan.map_err(|error| desired.explain(item, error))?;
         print_changes(store, item, &plan);
         if let (Desired::Queue(given, Omitted::Kept), Object::Queue(queue)) =
             (&item.desired, &plan.object)
@@ -113,10 +132,12 @@ fn kept(given: &Values, queue: &v1::Queue) -> Vec<String> {
 fn read_all(files: &[PathBuf]) -> anyhow::Result<Files> {
     let mut desired = Files::default();
     for file in files {
-        for document in read(file)? {
+        let text = read(file)?;
+        for document in file::read(&text).with_context(|| file.display().to_string())? {
             add("queue", document.queues, &mut desired.queues)?;
             add("schedule", document.schedules, &mut desired.schedules)?;
         }
+        desired.text += &(text + "\n");
     }
     Ok(desired)
 }
@@ -139,13 +160,12 @@ fn add<T>(
     Ok(())
 }
 
-fn read(file: &Path) -> anyhow::Result<Vec<Document>> {
+fn read(file: &Path) -> anyhow::Result<String> {
     let name = file.display();
     let bytes = match file.as_os_str() == "-" {
         true => std::io::stdin().lock().bytes().collect(),
         false => std::fs::read(file),
     };
     let text = bytes.and_then(super::encoding::decode);
-    let text = text.with_context(|| format!("cannot read {name}"))?;
-    file::read(&text).with_context(|| name.to_string())
+    text.with_context(|| format!("cannot read {name}"))
 }

@@ -9,6 +9,7 @@ use taskstore_api::{CallError, Method, Paged, TaskStoreClient, v1};
 use taskstore_connection::Connection;
 use tonic::Code;
 
+use super::fields::typed::in_flag_terms;
 use super::output::print_json_or;
 use server::json::JsonMessage;
 use server::protocol;
@@ -170,6 +171,8 @@ pub fn print_error(error: &CallError, is_json: bool) {
         eprintln!("{problem:#}");
         return;
     }
+    let mut error = error.clone();
+    in_flag_terms(&mut error);
     eprintln!("{error}");
     if error.code == Code::Unimplemented && error.reason() == error.code.description() {
         eprintln!("The endpoint is not a TaskStore client port. The default client port is 7400.");

@@ -15,7 +15,7 @@ impl Store for Session {
     fn error(problem: Problem) -> anyhow::Error {
         match problem.reason {
             Reason::WrongState => CallError::from(Status::from(problem)).into(),
-            _ => anyhow!(settings::in_file_terms(&problem.detail)),
+            _ => anyhow!(problem.detail),
         }
     }
 
@@ -61,13 +61,7 @@ impl Store for Session {
             }) => {
                 let get = v1::GetQueueRequest { namespace, queue };
                 let change = |current: &mut v1::QueueRules| *current = rules.unwrap_or_default();
-                Object::Queue(
-                    client
-                        .update_queue(get, change)
-                        .await
-                        .map_err(in_file_terms)?
-                        .into(),
-                )
+                Object::Queue(client.update_queue(get, change).await?.into())
             }
             Write::PauseQueue(it) => Object::Queue(client.pause_queue(it).await?.into()),
             Write::ResumeQueue(it) => Object::Queue(client.resume_queue(it).await?.into()),
@@ -75,14 +69,6 @@ impl Store for Session {
             Write::DeleteSchedule(it) => client.delete_schedule(it).await.map(|_| Object::None)?,
         })
     }
-}
-
-/// Names settings as the user typed them, and not as the API does.
-pub fn in_file_terms(mut error: CallError) -> CallError {
-    if error.code == Code::InvalidArgument {
-        error.message = settings::in_file_terms(&error.message);
-    }
-    error
 }
 
 pub fn print_changes(store: &Session, item: &Item, plan: &Plan) {

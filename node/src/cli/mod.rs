@@ -40,10 +40,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use taskstore_api::CallError;
 
 use self::connection::{ClientArgs, ClientOptions};
+use self::fields::typed;
 use app::args::{LevelLimit, MemberArgs, memory};
 use taskstore_wire::ports::Ports;
 
@@ -135,7 +137,13 @@ pub enum Command {
 }
 
 pub fn main() -> ExitCode {
-    let command = Cli::parse_from(command_first(std::env::args_os().collect())).command;
+    let words = command_first(std::env::args_os().collect());
+    let mut parser = Cli::command();
+    let parsed = parser.try_get_matches_from_mut(&words).and_then(|matches| {
+        typed::remember(&parser, &matches, &words);
+        Cli::from_arg_matches(&matches)
+    });
+    let command = parsed.unwrap_or_else(|error| error.exit()).command;
     output::catch_stdout_error(|| run(command))
 }
 
@@ -187,7 +195,10 @@ fn run(command: Command) -> ExitCode {
             Ok(ExitCode::SUCCESS)
         }
     };
-    done.unwrap_or_else(|error| {
+    done.unwrap_or_else(|mut error| {
+        if let Some(rejection) = error.downcast_mut::<CallError>() {
+            typed::in_flag_terms(rejection);
+        }
         eprintln!("taskstore: {error:#}");
         ExitCode::FAILURE
     })

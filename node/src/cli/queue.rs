@@ -3,6 +3,7 @@
 mod args;
 mod defaults;
 mod groups;
+mod unhandled;
 
 use anyhow::bail;
 use taskstore_api::{CallError, v1};
@@ -15,6 +16,8 @@ use server::apply::{Desired, Item, Omitted, current_values};
 use server::json::values;
 use settings::queue_settings;
 
+/// Looking for tasks without a handler takes a request per queue.
+const QUEUES_EXAMINED_MAX: usize = 20;
 const COLUMNS: [&str; 7] = [
     "queue",
     "available",
@@ -34,15 +37,26 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
                 &store.namespace
             };
             let what = format!("queues in {namespace}/{}", queues.prefix);
-            let print = |rows: &[v1::ListedQueue]| columns.print(rows, &queues.columns(&COLUMNS));
+            let mut retrying = Vec::new();
+            let print = |rows: &[v1::ListedQueue]| {
+                columns.print(rows, &queues.columns(&COLUMNS));
+                let rows = rows
+                    .iter()
+                    .filter(|it| it.stats.is_some_and(|stats| stats.retryable > 0));
+                retrying.extend(rows.take(QUEUES_EXAMINED_MAX).cloned());
+            };
             let rows = |page: v1::ListQueuesResponse| page.queues;
             store
                 .list(queues.request(store), rows, &what, print)
                 .await?;
+            for it in retrying {
+                unhandled::report(store, &it.namespace, &it.queue).await;
+            }
         }
         Action::Show(it) => {
             let request = it.message(&store.namespace)?;
             store.call(request.clone(), print).await?;
+            unhandled::report(store, &request.namespace, &request.queue).await;
             groups::print_largest(store, request.queue).await;
         }
         Action::Groups { queue, overridden } => groups::list(store, queue, overridden).await?,

@@ -2,6 +2,7 @@
 
 mod actions;
 mod args;
+mod confirm;
 mod filter;
 mod rerun;
 mod show;
@@ -22,6 +23,7 @@ pub use self::show::print_created;
 use self::show::{print_all, print_claimed, print_failures, print_settled, print_task};
 use super::connection::Session;
 use super::output::table::{fields, print_lines};
+use settings::duration;
 
 const DEFAULT_WORKER: &str = "taskstore-cli";
 
@@ -31,6 +33,9 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         Action::Create(create) => {
             let mut task = create.task.message(namespace)?;
             task.payload = create.payload.read_as(&task.content_type)?;
+            if let Some(delay) = create.delay {
+                task.not_before_ms = service::clock::now_ms().saturating_add(duration::ms(delay));
+            }
             let request = v1::CreateRequest {
                 namespace: namespace.clone(),
                 queue: create.queue,
@@ -55,7 +60,7 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             store.call(it.message(namespace)?, print).await?;
         }
         Action::Retry(on) => actions::run(store, on, v1::Action::Run).await?,
-        Action::Rerun { id, payload } => rerun::run(store, id, payload).await?,
+        Action::Rerun { id, payload, yes } => rerun::run(store, id, payload, yes).await?,
         Action::Cancel(on) => actions::run(store, on, v1::Action::Cancel).await?,
         Action::Delete(on) => actions::run(store, on, v1::Action::Delete).await?,
         Action::Get { of, full } => {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use clap::CommandFactory;
 use clap::error::ErrorKind;
 
 use super::*;

@@ -3,26 +3,29 @@
 //! The Rust client's worker claims, renews and settles. It cancels an attempt by dropping the handler's future.
 
 mod args;
+mod children;
 mod command;
+mod gateway;
 mod handler;
 mod http;
 mod metadata;
 mod reply;
+mod signals;
+mod wait;
 
-use std::io;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
 use taskstore_api::{Router, TaskStoreClient, Worker, v1};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing_subscriber::EnvFilter;
 
 pub use self::args::WorkArgs;
 use self::handler::{App, Handler};
+use self::signals::StopSignals;
 use settings::duration;
 
 /// Short, so that a wrong endpoint shows in the log at once.
@@ -32,15 +35,16 @@ pub async fn run(args: WorkArgs) -> anyhow::Result<ExitCode> {
     super::member::log_to_stderr(
         EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into()),
     );
+    let signals = StopSignals::listen()?;
     let app = match &args.url {
-        Some(url) => App::Http(http::Endpoint::new(url, &args)?),
+        Some(url) => App::Http(Box::new(http::Endpoint::new(url, &args)?)),
         None => App::Command(command::CommandLine::new(&args.command)?),
     };
     let handler = Arc::new(Handler::new(app, args.concurrency));
     let stopping = CancellationToken::new();
     let code = tokio::select! {
         biased;
-        received = second_signal(&stopping) => received.map(|()| ExitCode::FAILURE)?,
+        () = second_signal(signals, &stopping) => ExitCode::FAILURE,
         served = serve(&args, &handler, &stopping) => served.map(|()| ExitCode::SUCCESS)?,
     };
     handler.idle().await;
@@ -48,18 +52,12 @@ pub async fn run(args: WorkArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Cancels `stopping` at the first signal.
-async fn second_signal(stopping: &CancellationToken) -> io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    for message in ["draining; a second signal exits now", "exiting"] {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        stopping.cancel();
-        tracing::info!("{message}");
-    }
-    Ok(())
+async fn second_signal(mut signals: StopSignals, stopping: &CancellationToken) {
+    signals.first().await;
+    stopping.cancel();
+    tracing::info!("draining; a second signal exits now");
+    signals.second().await;
+    tracing::info!("exiting");
 }
 
 /// Claims tasks whenever the app is up.

@@ -6,7 +6,7 @@ use taskstore_api::v1::declared_item::Desired;
 use crate::support::{Cluster, create_in};
 
 /// Returns the changes or the error of each item.
-async fn send(cluster: &Cluster, dry_run: bool, items: &[(&str, &Desired)]) -> Vec<String> {
+pub async fn send(cluster: &Cluster, dry_run: bool, items: &[(&str, &Desired)]) -> Vec<String> {
     let items = items.iter().map(|(name, desired)| v1::DeclaredItem {
         name: (*name).into(),
         desired: Some((*desired).clone()),
@@ -51,10 +51,7 @@ async fn nothing_changes_unless_every_item_is_valid() {
         results[2],
         "unknown field maxConcurrency2 (did you mean maxConcurrency?)"
     );
-    assert_eq!(
-        results[3],
-        "backoffInitial must not exceed backoffMax (1000 ms)"
-    );
+    assert_eq!(results[3], "backoffInitial must not exceed backoffMax (1s)");
     assert_eq!(apply(true, &valid).await, changes);
     assert_eq!(apply(false, &valid).await, changes);
     assert_eq!(apply(false, &valid).await, ["", ""]);

@@ -107,7 +107,7 @@ fn a_rate_limit_is_reset_with_its_period_and_errors_use_its_documented_name() {
             .ok();
         store
             .line(&format!("queue set q --{prefix}rate-period 30d"))
-            .assert_failed("rate_period must be");
+            .assert_failed(&format!("--{prefix}rate-period must be at most 1d"));
         store
             .line(&format!("queue set q --{prefix}rate-limit default"))
             .ok();

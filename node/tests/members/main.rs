@@ -37,6 +37,7 @@ mod recipes;
 mod record_command;
 mod records;
 mod recovery;
+mod rejections;
 mod removed;
 mod schedules;
 mod search;

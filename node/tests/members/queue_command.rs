@@ -25,7 +25,7 @@ fn queue(store: &Store, name: &str) -> Value {
 }
 
 /// Runs `taskstore apply` on a file with this text.
-fn apply(store: &Store, text: &str, more: &[&str]) -> Output {
+pub fn apply(store: &Store, text: &str, more: &[&str]) -> Output {
     let file = store.dir.path().join("queues.yaml");
     std::fs::write(&file, text).unwrap();
     store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
@@ -54,7 +54,7 @@ fn only_the_given_settings_change() {
         (
             &["--max-attempts", "1001"],
             1,
-            "max_attempts must be 0 to 1000",
+            "--max-attempts must be at most 1000",
         ),
     ] {
         let rejected = store.run(&[&["queue", "set", "mail"], options].concat());
@@ -71,7 +71,7 @@ fn a_pause_shows_in_the_queue_list_and_in_the_wait_reason() {
     let listed = store.done(&["queue", "list"]);
     let row: Vec<&str> = listed.lines().nth(1).unwrap().split_whitespace().collect();
     assert!(
-        row.starts_with(&["mail", "1", "0"]) && row[4] == "true",
+        row.starts_with(&["mail", "1", "0"]) && row.ends_with(&["true", "0", "0"]),
         "{listed}"
     );
     let task = store.done(&["task", "get", "a"]);

@@ -349,6 +349,66 @@ async fn a_rerun_and_a_cleanup_say_what_they_mean_for_a_workflow() {
     assert_eq!(deleted.ok(), "1 changed\n");
 }
 
+#[test]
+#[ignore = "needs script"]
+fn a_terminal_asks_before_a_step_is_run_again() {
+    let store = Store::start();
+    let steps =
+        r#"{"tasks": [{"id": "ship", "needs_success": true}, {"id": "charge", "parent": "ship"}]}"#;
+    store.http(
+        "POST",
+        "/v1/namespaces/default/queues/mail/tasks:batch",
+        steps,
+    );
+    for (flags, input, code) in [("", "n\n", 1), ("", "y\n", 0), ("--yes", "", 0)] {
+        let rerun = store.on_terminal(&format!("task rerun ship {flags}"), input);
+        assert_eq!(rerun.code, Some(code), "{rerun:?}");
+    }
+    assert_eq!(
+        store.line("task stats mail --json").json()["created_total"],
+        4
+    );
+}
+
+#[test]
+fn tasks_without_a_handler_are_pointed_out() {
+    let store = Store::start();
+    for (kind, flag) in [("snoozed", ""), ("fax", " --unhandled")] {
+        assert!(!store.line("queue list").err.contains("handler"));
+        store
+            .line(&format!("task create mail --id {kind} --kind {kind}"))
+            .ok();
+        let claimed = store.line("task claim mail --json").json();
+        let token = claimed["tasks"][0]["lease_token"].as_str().unwrap();
+        store
+            .line(&format!(
+                "task release {kind} --token {token} --delay 1m{flag}"
+            ))
+            .ok();
+    }
+    for line in ["queue list", "queue list -A -n other", "queue show mail"] {
+        let shown = store.line(line);
+        let warning =
+            "tasks in default/mail wait for a worker with a handler for the kind \"fax\"\n";
+        assert!(shown.err.ends_with(warning), "{line}: {shown:?}");
+    }
+}
+
+#[test]
+fn a_task_is_delayed_by_a_duration() {
+    let store = Store::start();
+    store.line("task create mail --id later --delay 1h").ok();
+    let task = store.line("task get later --json").json();
+    let ms = |name| task[name].as_u64().unwrap();
+    assert!(
+        (3_500_000..=3_600_000).contains(&(ms("not_before_ms") - ms("created_ms"))),
+        "{task}"
+    );
+    store
+        .line("task create mail --delay 1h --not-before 1h")
+        .assert_failed("cannot be used with");
+}
+
 /// `cargo verify upgrade` selects tests by the name of their module.
 mod before_upgrade {
     use super::*;

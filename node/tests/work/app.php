@@ -1,5 +1,5 @@
 <?php
-// The app of the tests, as a command or under `php -S`. The task's kind selects what it does, as in App.java.
+// The app of the tests, as a command, under `php -S` or under PHP-FPM. The task's kind selects what it does.
 
 declare(strict_types=1);
 
@@ -20,6 +20,11 @@ function fail(int $code, int $status, string $message): never
     exit($message);
 }
 
+if (!IS_COMMAND && $_SERVER['REQUEST_METHOD'] !== 'POST') {
+    $secrets = isset($_SERVER['HTTP_X_SECRET']) || $_GET ? 'with' : 'without';
+    file_put_contents('probes', "$_SERVER[REQUEST_METHOD] $secrets secrets\n", FILE_APPEND);
+    fail(1, 403, '');
+}
 $payload = file_get_contents(IS_COMMAND ? 'php://stdin' : 'php://input');
 $id = field('ID');
 $dir = getcwd();
@@ -37,6 +42,16 @@ switch (field('KIND')) {
         if (field('ATTEMPT') === '1') {
             posix_kill(getmypid(), 9);
         }
+        break;
+    case 'shutdown':
+        posix_kill(posix_getppid(), 15);
+        sleep(60);
+        break;
+    case 'poison':
+        posix_kill(getmypid(), 9);
+        break;
+    case 'slow':
+        sleep(count(file("$id.started")) === 1 ? 60 : 3);
         break;
     case 'hang':
         register_shutdown_function(fn (): bool => touch("$dir/$id.ended"));

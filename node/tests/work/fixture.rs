@@ -64,8 +64,14 @@ impl Fixture {
     }
 
     pub async fn work(&self, arguments: &[&str]) -> Result<Process> {
-        let mut command = Command::new(TASKSTORE);
-        command.args(["work", "jobs"]).args(arguments);
+        self.work_under(&[], arguments).await
+    }
+
+    /// `wrapper` is a command such as `nohup`.
+    pub async fn work_under(&self, wrapper: &[&str], arguments: &[&str]) -> Result<Process> {
+        let words = [wrapper, &[TASKSTORE, "work", "jobs"], arguments].concat();
+        let mut command = Command::new(words[0]);
+        command.args(&words[1..]);
         self.spawn(command.envs(self.cluster.environment().await?))
     }
 

@@ -3,4 +3,7 @@
 mod apps;
 mod fixture;
 mod https;
+mod nginx;
 mod processes;
+mod replies;
+mod signals;

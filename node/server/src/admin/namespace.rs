@@ -9,6 +9,7 @@ use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use settings::file::{read_queue, read_schedule};
+use settings::rejection::in_file_terms;
 use settings::{PAUSED, in_resource_terms};
 use state::model::Level;
 
@@ -129,7 +130,7 @@ fn result(planned: ApiResult<Plan>) -> Result<v1::AppliedItem, Status> {
     };
     Ok(v1::AppliedItem {
         changes: changes.iter().map(|it| in_resource_terms(it)).collect(),
-        error: in_resource_terms(&error),
+        error: in_resource_terms(&in_file_terms(&error, "")),
         waits: false,
         paused,
     })

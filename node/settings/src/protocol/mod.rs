@@ -112,6 +112,11 @@ pub fn at(index: usize) -> &'static Message {
     &MESSAGES[index]
 }
 
+/// Returns the fields of all messages.
+pub fn fields() -> impl Iterator<Item = &'static Field> + Clone {
+    MESSAGES.iter().flat_map(|message| message.fields)
+}
+
 pub fn all_methods() -> &'static [Method] {
     METHODS
 }
@@ -139,10 +144,6 @@ impl Message {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn fields() -> impl Iterator<Item = &'static Field> + Clone {
-        MESSAGES.iter().flat_map(|message| message.fields)
-    }
 
     /// `limits` and the clients use one constant for all fields with the same name.
     #[test]

@@ -114,14 +114,14 @@ fn arguments<O: Flags>(field: &'static Field) -> impl Iterator<Item = Arg> {
     let has_ms_flag = names::is_milliseconds(field.name) && !O::IS_SETTINGS;
     // `--lease-ms 500` takes a different value from `--lease 500ms`, so it cannot be a clap alias.
     let ms_flag = has_ms_flag.then(|| {
-        let argument = Arg::new(ms_id(field)).long(flag(field.name, false));
+        let argument = Arg::new(ms_id(field.name)).long(flag(field.name, false));
         with_api_value::<O>(argument.hide(true).conflicts_with(field.name), field)
     });
     std::iter::once(documented::<O>(field)).chain(ms_flag)
 }
 
-fn ms_id(field: &Field) -> String {
-    format!("{}:ms", field.name)
+pub fn ms_id(field: &str) -> String {
+    format!("{field}:ms")
 }
 
 fn documented<O: Flags>(field: &'static Field) -> Arg {
@@ -164,7 +164,10 @@ fn with_api_value<O: Flags>(argument: Arg, field: &'static Field) -> Arg {
             (Kind::Number { .. }, Ok(number)) => Value::from(number),
             _ => Value::from(text),
         };
-        read.map(|_| value).map_err(|problem| problem.detail)
+        // clap names the flag.
+        let constraint = |text: String| text.trim_start_matches(field.name).trim_start().to_owned();
+        read.map(|_| value)
+            .map_err(|problem| constraint(problem.detail))
     })
 }
 
@@ -188,7 +191,12 @@ impl<O: Flags> FromArgMatches for Fields<O> {
             if is_switch::<O>(field) {
                 return found.get_flag(field.name).then(|| true.into());
             }
-            let by_ms_flag = || found.try_get_many::<Value>(&ms_id(field)).ok().flatten();
+            let by_ms_flag = || {
+                found
+                    .try_get_many::<Value>(&ms_id(field.name))
+                    .ok()
+                    .flatten()
+            };
             let mut values = found.get_many::<Value>(field.name).or_else(by_ms_flag)?;
             if !field.is_list {
                 return values.next().cloned();

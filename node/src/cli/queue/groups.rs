@@ -7,7 +7,6 @@ use taskstore_api::v1::{self, Wait};
 
 use super::defaults;
 use crate::cli::connection::Session;
-use crate::cli::declared::in_file_terms;
 use crate::cli::output::table::{Line, fields, is_set, print_table};
 use crate::cli::output::{escaped, time};
 use server::json::{message, values};
@@ -103,10 +102,9 @@ pub async fn set(
         group,
         limits,
     };
-    let changed = store
+    Ok(store
         .call(set, |it| print(std::slice::from_ref(it), period_ms))
-        .await;
-    Ok(changed.map_err(in_file_terms)?)
+        .await?)
 }
 
 pub async fn pause(

@@ -1,6 +1,5 @@
 //! Retries, cancels and deletes tasks, by id or by filter.
 
-use std::io::{self, IsTerminal, Write};
 use std::mem::take;
 
 use anyhow::ensure;
@@ -9,7 +8,7 @@ use taskstore_api::v1::{self, Action, TaskState};
 
 use super::args::Targets;
 use super::show::{quoted, state_name};
-use super::version;
+use super::{confirm, version};
 use crate::cli::connection::Session;
 
 const FINISHED: [TaskState; 3] = [
@@ -57,7 +56,7 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     if let Some(flag) = version::new_flag(&filter) {
         version::check_write(store, flag).await?;
     }
-    let can_ask = !on.yes && io::stdin().is_terminal() && io::stderr().is_terminal();
+    let can_ask = !on.yes && confirm::can_ask();
     if action == Action::Delete && can_ask && !is_finished_only(&filter) {
         confirm_delete(store, &mut filter).await?;
     }
@@ -201,14 +200,7 @@ async fn confirm_delete(store: &Session, filter: &mut v1::Filter) -> anyhow::Res
         Err(error) => return Err(error.into()),
     };
     let queue = format!("{}/{}", store.namespace, filter.queue);
-    write!(
-        io::stderr(),
-        "Delete {tasks} in {}? [y/N] ",
-        queue.escape_debug()
-    )?;
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    let is_confirmed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    let is_confirmed = confirm::ask(&format!("Delete {tasks} in {}?", queue.escape_debug()))?;
     ensure!(
         is_confirmed,
         "nothing was deleted; --yes skips the question"

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
@@ -11,9 +12,10 @@ use serde::de::IgnoredAny;
 use taskstore_api::v1;
 
 use super::filter::Filter;
-use crate::cli::fields::flags::{Fields, Flags, Request};
+use crate::cli::fields::flags::{Fields, Flags, Request, ms_id};
 use crate::cli::fields::time;
 use crate::cli::output::columns::Columns;
+use settings::duration;
 
 const RETRY_HELP: &str =
     "Without --state, --error or --fingerprint, --queue selects only discarded tasks.";
@@ -45,6 +47,9 @@ pub enum Action {
         id: String,
         #[command(flatten)]
         payload: Payload,
+        /// Do not ask. In a terminal, the command asks before it copies a step of a workflow.
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Cancel tasks. A running task loses its lease. To cancel a whole workflow, use `taskstore workflow cancel`.
     Cancel(Targets),
@@ -140,6 +145,10 @@ pub struct Create {
     pub queue: String,
     #[command(flatten)]
     pub payload: Payload,
+    /// Delay before the task may start.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(conflicts_with_all = ["not_before_ms".to_owned(), ms_id("not_before_ms")])]
+    pub delay: Option<Duration>,
     #[command(flatten)]
     pub task: Fields<v1::NewTask>,
 }

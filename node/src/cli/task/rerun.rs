@@ -4,10 +4,11 @@ use anyhow::ensure;
 use taskstore_api::v1;
 
 use super::args::Payload;
+use super::confirm;
 use super::show::{print_created, quoted};
 use crate::cli::connection::Session;
 
-pub async fn run(store: &Session, id: String, payload: Payload) -> anyhow::Result<()> {
+pub async fn run(store: &Session, id: String, payload: Payload, yes: bool) -> anyhow::Result<()> {
     let request = v1::GetRequest {
         namespace: store.namespace.clone(),
         id,
@@ -21,6 +22,10 @@ pub async fn run(store: &Session, id: String, payload: Payload) -> anyhow::Resul
             "warning: {} is a step of a workflow, and its copy runs outside it; to resume the workflow, use `taskstore workflow retry {}`",
             task.id,
             quoted(&task.id)
+        );
+        ensure!(
+            yes || !confirm::can_ask() || confirm::ask("Run a copy anyway?")?,
+            "nothing was created; --yes skips the question"
         );
     }
     let payload = if payload.is_given() {

@@ -16,7 +16,8 @@ use taskstore_connection::Connection;
 const USAGE: &str = "taskstore work [OPTIONS] <QUEUE>... (--url <URL> | -- <COMMAND>...)";
 const OUTCOMES: &str = "\
 Exit code 0 or status 2xx completes a task, and 65 or 422 dead-letters it. Exit code 69 or status 429, 502 or 503 \
-releases it without using an attempt. Anything else is retried. See docs/work.md.";
+releases it without using an attempt, unless the task itself causes the 502. Anything else is retried. \
+See docs/work.md.";
 
 #[derive(Debug, Clone, Args)]
 #[command(override_usage = USAGE, after_help = OUTCOMES)]
@@ -38,6 +39,10 @@ pub struct WorkArgs {
     /// PEM file with the CA of an https:// URL. The default is the public CAs.
     #[arg(long, value_name = "FILE", conflicts_with = "command")]
     pub url_ca_file: Option<PathBuf>,
+    /// URL that gets a HEAD request after a 502, to find out whether the app is up. The default is --url, without its
+    /// query.
+    #[arg(long, value_name = "URL", value_parser = url, conflicts_with = "command")]
+    pub probe_url: Option<Url>,
     /// Maximum number of tasks that run at once.
     #[arg(long, short, value_name = "N", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
@@ -45,7 +50,7 @@ pub struct WorkArgs {
     /// Lease duration: how soon the tasks of a crashed worker run again. The default is each task's own.
     #[arg(long, value_name = "DURATION", value_parser = lease)]
     pub lease: Option<Duration>,
-    /// How long running tasks may continue after SIGTERM, before they are stopped and released.
+    /// How long running tasks may continue after a stop signal, before they are stopped and released.
     #[arg(long, value_name = "DURATION", default_value = "25s", value_parser = duration::parse)]
     pub grace: Duration,
     /// Namespace of the queues.

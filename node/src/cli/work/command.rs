@@ -1,10 +1,10 @@
 //! Runs the command for one task, in a process group of its own.
 
 use std::ffi::OsString;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use std::{env, io};
 
@@ -13,12 +13,13 @@ use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use taskstore_api::{Failure, v1};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::process::{Child, Command};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
+use tokio::sync::{Notify, OwnedSemaphorePermit, oneshot};
 use tokio::time::{sleep, timeout};
 
+use super::children::Children;
 use super::metadata;
-use super::reply::{Output, Reply};
+use super::reply::{Output, PAUSE_GROUP, Reply};
 
 /// From `sysexits.h`.
 const EX_DATAERR: i32 = 65;
@@ -32,6 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct CommandLine {
     program: PathBuf,
     arguments: Vec<OsString>,
+    children: Children,
 }
 
 impl CommandLine {
@@ -51,29 +53,31 @@ impl CommandLine {
         Ok(CommandLine {
             program: program.into(),
             arguments: arguments.into(),
+            children: Children::reap_all()?,
         })
     }
 
     /// Dropping the future terminates the command. The permit is held until it has exited.
     pub async fn run(&self, task: &v1::Task, permit: OwnedSemaphorePermit) -> Reply {
-        let spawned = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        command
             .args(&self.arguments)
             .envs(metadata::variables(task))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            .process_group(0)
-            .spawn();
-        let mut child = match spawned {
-            Ok(child) => child,
-            Err(error) => return unavailable(format!("cannot run {:?}: {error}", self.program)),
+            .process_group(0);
+        let (child, status) = match self.children.spawn(&mut command) {
+            Ok(spawned) => spawned,
+            Err(error) => {
+                return Reply::unavailable(format!("cannot run {:?}: {error}", self.program));
+            }
         };
-        let group = child.id().and_then(|id| Pid::from_raw(id as i32));
-        let group = group.expect("a process has an id until it was waited for");
+        let group = Pid::from_child(&child);
         let (mut sender, reply) = oneshot::channel();
         let payload = task.payload.clone();
         tokio::spawn(async move {
-            let mut running = pin!(communicate(&mut child, &payload));
+            let mut running = pin!(communicate(child, status, &payload));
             tokio::select! {
                 reply = &mut running => {
                     let _ = sender.send(reply.unwrap_or_else(|error| Reply::Failed(error.into())));
@@ -90,12 +94,20 @@ impl CommandLine {
     }
 }
 
-async fn communicate(child: &mut Child, payload: &[u8]) -> io::Result<Reply> {
-    let (Some(mut stdin), Some(stdout), Some(stderr)) =
-        (child.stdin.take(), child.stdout.take(), child.stderr.take())
+async fn communicate(
+    child: Child,
+    status: oneshot::Receiver<ExitStatus>,
+    payload: &[u8],
+) -> io::Result<Reply> {
+    let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin, child.stdout, child.stderr)
     else {
         unreachable!("all three are piped");
     };
+    let mut stdin = ChildStdin::from_std(stdin)?;
+    let (stdout, stderr) = (
+        ChildStdout::from_std(stdout)?,
+        ChildStderr::from_std(stderr)?,
+    );
     let (mut out, mut err) = (Output::default(), Output::default());
     let pipes = async {
         // A command need not read its payload.
@@ -106,16 +118,25 @@ async fn communicate(child: &mut Child, payload: &[u8]) -> io::Result<Reply> {
             capture(stderr, &mut err, tokio::io::stderr())
         )
     };
-    let exited = async {
-        let _ = child.wait().await;
-        sleep(OUTPUT_TIMEOUT).await;
+    let has_exited = Notify::new();
+    let exit = async {
+        let status = status.await.map_err(io::Error::other);
+        has_exited.notify_one();
+        status
     };
-    tokio::select! {
-        biased;
-        closed = pipes => closed.map(drop)?,
-        () = exited => {}
-    }
-    Ok(reply(child.wait().await?, out, err))
+    let output = async {
+        let late = async {
+            has_exited.notified().await;
+            sleep(OUTPUT_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            closed = pipes => closed.map(drop),
+            () = late => Ok(()),
+        }
+    };
+    let (status, ()) = tokio::try_join!(exit, output)?;
+    Ok(reply(status, out, err))
 }
 
 async fn capture(
@@ -139,21 +160,19 @@ fn reply(status: ExitStatus, stdout: Output, stderr: Output) -> Reply {
         Some(code) => format!("exit code {code}"),
         None => format!("killed by signal {}", status.signal().unwrap_or(0)),
     };
+    let pause = stdout.last_line_as_header(PAUSE_GROUP);
     // Without a php.ini, PHP prints its errors to stdout.
     let error = if stderr.is_empty() { stdout } else { stderr }.into_error(&summary);
     match status.code() {
-        Some(EX_UNAVAILABLE) => unavailable(error),
+        Some(EX_UNAVAILABLE) => Reply::Unavailable {
+            reason: error,
+            retry_after: None,
+            pause,
+        },
         code => Reply::Failed(Failure {
             discard: code == Some(EX_DATAERR),
             ..Failure::new(error)
         }),
-    }
-}
-
-fn unavailable(reason: String) -> Reply {
-    Reply::Unavailable {
-        reason,
-        retry_after: None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Passes one attempt to the app, and turns its reply into an outcome.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use taskstore_api::{Context, Failure, Outcome};
 use tokio::sync::{Notify, Semaphore};
@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::command::CommandLine;
 use super::http::Endpoint;
-use super::reply::Reply;
+use super::reply::{PAUSE_GROUP, Reply, delay};
+use super::wait::within_timeout;
 
 /// A released task keeps its slot this long, so that a backlog is not cycled through an unavailable app at full speed.
 const HOLD: Duration = Duration::from_secs(1);
@@ -18,7 +19,7 @@ const RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 pub enum App {
     Command(CommandLine),
-    Http(Endpoint),
+    Http(Box<Endpoint>),
 }
 
 pub struct Handler {
@@ -57,12 +58,7 @@ impl Handler {
 
     pub async fn attempt(self: Arc<Self>, context: Context) -> Result<Outcome, Failure> {
         let task = &context.task;
-        // A timeout would use up an attempt.
-        let hold_until = Instant::now()
-            + match task.run_ms_max {
-                0 => HOLD,
-                timeout_ms => HOLD.min(Duration::from_millis(timeout_ms / 4)),
-            };
+        let hold_until = Instant::now() + within_timeout(task, HOLD);
         let Ok(Ok(permit)) = timeout_at(hold_until, self.permits.clone().acquire_owned()).await
         else {
             return Ok(Outcome::Release(Duration::ZERO));
@@ -70,7 +66,7 @@ impl Handler {
         let call = async {
             match &self.app {
                 App::Command(command) => command.run(task, permit).await,
-                App::Http(endpoint) => endpoint.post(task).await,
+                App::Http(endpoint) => endpoint.post(task, hold_until).await,
             }
         };
         let reply = tokio::select! {
@@ -78,6 +74,13 @@ impl Handler {
             () = context.timed_out() => return Err(Failure::new("the attempt timed out")),
         };
         let (reason, delay) = match reply {
+            // A retry would repeat the finished work, and fail again.
+            Reply::Done(output) if output.is_cut_off_json() => {
+                return Err(Failure {
+                    discard: true,
+                    ..Failure::new("the result is JSON of over 64 KiB, and would be cut off")
+                });
+            }
             Reply::Done(output) => {
                 if output.is_truncated() {
                     tracing::warn!(id = task.id, "truncated the result to 64 KiB");
@@ -88,7 +91,20 @@ impl Handler {
             Reply::Unavailable {
                 reason,
                 retry_after,
-            } => (reason, retry_after.unwrap_or(RELEASE_DELAY)),
+                pause,
+            } => {
+                let pause = pause.and_then(|value| pause_length(&value));
+                if let Some(length) = pause.filter(|it| !it.is_zero() && !task.group.is_empty()) {
+                    tracing::info!(
+                        id = task.id,
+                        group = task.group,
+                        ?length,
+                        "pausing the group"
+                    );
+                    return Err(context.pause_group(length));
+                }
+                (reason, pause.or(retry_after).unwrap_or(RELEASE_DELAY))
+            }
             Reply::Unreachable(reason) => {
                 if self.permits.available_permits() == self.concurrency as usize {
                     self.down.notify_waiters();
@@ -104,4 +120,15 @@ impl Handler {
         sleep_until(hold_until).await;
         Ok(Outcome::Release(delay))
     }
+}
+
+fn pause_length(value: &str) -> Option<Duration> {
+    let length = delay(value, SystemTime::now());
+    if length.is_none() {
+        tracing::warn!(
+            value,
+            "ignoring {PAUSE_GROUP}: it must be whole seconds or an HTTP date"
+        );
+    }
+    length
 }

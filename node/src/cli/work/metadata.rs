@@ -6,10 +6,21 @@ use taskstore_api::v1::Task;
 /// Besides all that is not ASCII. Form decoders, such as Java's, read `+` as a space.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%').add(b'+').add(b' ');
 
+/// nginx and Tomcat reject about 8 KiB of headers. Only encoded progress can be this long.
+const HEADER_BYTES_MAX: usize = 4 << 10;
+
 /// Empty values are included, so that they replace inherited ones.
 pub fn variables(task: &Task) -> impl Iterator<Item = (String, String)> {
     let all = fields(task).chain(standard_headers(task));
-    all.map(|(name, value)| (name.to_uppercase().replace('-', "_"), value))
+    all.map(|(name, value)| {
+        // A variable cannot hold a NUL, and progress can.
+        let value = if value.contains('\0') {
+            String::new()
+        } else {
+            value
+        };
+        (name.to_uppercase().replace('-', "_"), value)
+    })
 }
 
 pub fn headers(task: &Task) -> impl Iterator<Item = (String, String)> {
@@ -17,7 +28,7 @@ pub fn headers(task: &Task) -> impl Iterator<Item = (String, String)> {
         fields(task).map(|(name, value)| (name, utf8_percent_encode(&value, ENCODED).to_string()));
     encoded
         .chain(standard_headers(task))
-        .filter(|(_, value)| !value.is_empty())
+        .filter(|(_, value)| (1..=HEADER_BYTES_MAX).contains(&value.len()))
 }
 
 fn fields(task: &Task) -> impl Iterator<Item = (String, String)> {
@@ -27,6 +38,8 @@ fn fields(task: &Task) -> impl Iterator<Item = (String, String)> {
         ("queue", task.queue.clone()),
         ("kind", task.kind.clone()),
         ("group", task.group.clone()),
+        ("parent", task.parent.clone()),
+        ("progress", task.progress.clone()),
         ("labels", serde_json::json!(task.labels).to_string()),
         ("attempt", task.attempts.to_string()),
         ("max-attempts", task.attempts_max.to_string()),

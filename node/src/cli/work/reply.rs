@@ -1,10 +1,14 @@
 //! What the app made of a task, with as much of its output as a result or an error can hold.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use taskstore_api::v1::bounds::COMPLETE_RESULT_BYTES_MAX;
-use taskstore_api::{ERROR_BYTES_MAX, Failure};
+use taskstore_api::{ERROR_BYTES_MAX, Failure, v1};
+
+/// The header, or line of output, with which an app pauses the group of a task that it releases.
+pub const PAUSE_GROUP: &str = "Taskstore-Pause-Group";
 
 /// An error has this much of each end of the output, and room for the exit code or status.
 const END_BYTES: usize = ERROR_BYTES_MAX / 2 - 64;
@@ -16,9 +20,33 @@ pub enum Reply {
     Unavailable {
         reason: String,
         retry_after: Option<Duration>,
+        /// The value of [`PAUSE_GROUP`].
+        pause: Option<String>,
     },
     /// The app accepted no connection.
     Unreachable(String),
+}
+
+impl Reply {
+    pub fn unavailable(reason: String) -> Reply {
+        Reply::Unavailable {
+            reason,
+            retry_after: None,
+            pause: None,
+        }
+    }
+}
+
+/// Parses a value like that of `Retry-After`.
+pub fn delay(value: &str, now: SystemTime) -> Option<Duration> {
+    let delay = match value.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => httpdate::parse_http_date(value)
+            .ok()?
+            .duration_since(now)
+            .unwrap_or_default(),
+    };
+    Some(delay.min(Duration::from_millis(v1::bounds::FAIL_RETRY_AFTER_MS_MAX)))
 }
 
 /// The start and the end of a stream of any length.
@@ -46,6 +74,27 @@ impl Output {
         self.total_bytes > self.head.len()
     }
 
+    /// Whether the limit falls within a JSON document. Apps rarely declare a content type, and commands cannot. JSON
+    /// lines do not count, because they are often a log.
+    pub fn is_cut_off_json(&self) -> bool {
+        let text = String::from_utf8_lossy(&self.head);
+        let text = text.trim_start_matches('\u{feff}').trim_start();
+        // The parser takes half a number for a syntax error.
+        let text = text.trim_end_matches(|it| "0123456789.+-eE".contains(it));
+        self.is_truncated()
+            && text.starts_with(['[', '{', '"'])
+            && serde_json::from_str::<IgnoredAny>(text).is_err_and(|error| error.is_eof())
+    }
+
+    /// Returns the value if the last line is `NAME: VALUE`.
+    pub fn last_line_as_header(&self, name: &str) -> Option<String> {
+        let text = String::from_utf8_lossy(&self.tail);
+        let (found, value) = text.trim_end().lines().last()?.split_once(':')?;
+        found
+            .eq_ignore_ascii_case(name)
+            .then(|| value.trim().to_owned())
+    }
+
     pub fn into_result(self) -> Bytes {
         self.head.into()
     }
@@ -59,6 +108,53 @@ impl Output {
         match String::from_utf8_lossy(&kept).trim() {
             "" => status.to_owned(),
             text => format!("{status}: {text}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delay_is_seconds_or_a_date_within_the_limit() {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(60);
+        for (value, ms) in [
+            ("7", Some(7_000)),
+            ("Thu, 01 Jan 1970 00:01:30 GMT", Some(30_000)),
+            ("Thu, 01 Jan 1970 00:00:00 GMT", Some(0)),
+            ("99999999999999", Some(v1::bounds::RELEASE_DELAY_MS_MAX)),
+            ("-1", None),
+        ] {
+            assert_eq!(delay(value, now).map(settings::duration::ms), ms, "{value}");
+        }
+    }
+
+    fn output(text: &str) -> Output {
+        let mut output = Output::default();
+        output.push(text.as_bytes());
+        output
+    }
+
+    #[test]
+    fn json_is_recognized_wherever_it_is_cut_off() {
+        let tail = r#"{"é": [-1.5e+10, true, false, null, "\u00e9\n"]}]"#;
+        for kept in 0..tail.len() {
+            let padding = " ".repeat(COMPLETE_RESULT_BYTES_MAX - 4 - kept);
+            let json = format!("\u{feff}[{padding}{tail}");
+            assert!(output(&json).is_cut_off_json(), "{kept}");
+        }
+        let long = "7".repeat(COMPLETE_RESULT_BYTES_MAX + 1);
+        assert!(output(&format!("\"{long}\"")).is_cut_off_json());
+        for other in [
+            "[1, 2".to_owned(),
+            format!("[INFO] {long}"),
+            format!("[1]{}", long.replace('7', " ")),
+            format!("{{}}\n{{\"lines\": {long}}}"),
+            long.replace('7', " "),
+            long,
+        ] {
+            assert!(!output(&other).is_cut_off_json(), "{other:.20}");
         }
     }
 }
