@@ -120,6 +120,17 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Baseline => println!("{}", baseline::OLDEST.binary().await?.display()),
         Command::CgroupV2Guest => cgroup_v2::guest::main().await?,
         Command::Cluster(command) => cluster(command).await?,
+        Command::Demo(settings) if settings.app_pods => {
+            let cluster = demo::prepare(&settings).await?;
+            tests::app_pods_demo(tests::TestContext {
+                cluster: cluster.clone(),
+                namespace: demo::NAMESPACE.into(),
+                measurements: Default::default(),
+                idle_time: Default::default(),
+            })
+            .await?;
+            demo::print_next_steps(&cluster);
+        }
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator::main(&selection).await?,
         Command::Images(settings) => artifacts::push(&settings).await?,

@@ -56,6 +56,8 @@ projects! {
         [("velero-plugin-for-aws", "./velero-plugin-for-aws")], "";
     KEDA "keda" "github.com/kedacore/keda/v2@v2.20.2"
         [("keda", "./cmd/operator"), ("keda-adapter", "./cmd/adapter")], "config/crd/bases/*";
+    METRICS_SERVER "metrics-server" "sigs.k8s.io/metrics-server@v0.9.2"
+        [("metrics-server", "./cmd/metrics-server")], "";
     CERT_MANAGER "cert-manager" "github.com/cert-manager/cert-manager@v1.21.3"
         [("cert-manager", OWN_MAIN)], "deploy/crds/cert-manager.io_*";
     PROMETHEUS_OPERATOR "prometheus-operator" "github.com/prometheus-operator/prometheus-operator@v0.95.2"

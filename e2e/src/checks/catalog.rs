@@ -134,7 +134,7 @@ pub fn checks() -> Vec<Check> {
             "release" [Root, Time, Docs] "a release, pushed to a registry on loopback and pulled again" => |_| release();
             "e2e" [Root, Docs] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
             "monitoring" [Root, Time] "a real Prometheus evaluates the dashboards, and alerts on real faults" => |_| e2e(&["monitoring"], None, 1);
-            "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, cert-manager and Prometheus CRDs" => |_| ecosystem();
+            "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, metrics-server, cert-manager and Prometheus CRDs" => |_| ecosystem();
         }
     }
 }

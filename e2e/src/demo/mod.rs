@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use work::Packages;
 
-const NAMESPACE: &str = "demo";
+pub const NAMESPACE: &str = "demo";
 const NAME: &str = "demo";
 const REPLICAS: i32 = 3;
 const PRODUCERS: usize = 3;
@@ -51,9 +51,13 @@ pub struct Settings {
     /// Instead, build up a backlog and show the store growing
     #[arg(long, conflicts_with = "tasks")]
     autoscaling: bool,
+    /// Instead, show KEDA scaling an app in sidecar mode with its backlog. Compiles KEDA once, which needs Go
+    #[arg(long, conflicts_with_all = ["tasks", "autoscaling", "kubeconfig"])]
+    pub app_pods: bool,
 }
 
-pub async fn main(settings: &Settings) -> Result<ExitCode> {
+/// Returns a cluster with the operator and an empty `NAMESPACE`.
+pub async fn prepare(settings: &Settings) -> Result<Cluster> {
     spent("Compile the harness", process::age()?);
     let is_built_here = settings.kubeconfig.is_none() && !settings.installed;
     // Build Go and Rust concurrently, because each leaves a core idle at times.
@@ -70,6 +74,11 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     }
     step("Clean up the previous demo", remove(&cluster)).await?;
     cluster.kubectl(&["create", "namespace", NAMESPACE]).await?;
+    Ok(cluster)
+}
+
+pub async fn main(settings: &Settings) -> Result<ExitCode> {
+    let cluster = prepare(settings).await?;
     if settings.autoscaling {
         return show_growth(&cluster).await.map(|()| ExitCode::SUCCESS);
     }
@@ -244,7 +253,7 @@ async fn kill(store: Store, ledger: Arc<Ledger>, all: usize) -> Result<Kills> {
     Ok(kills)
 }
 
-fn print_next_steps(cluster: &Cluster) {
+pub fn print_next_steps(cluster: &Cluster) {
     let local = cluster.kind != Kind::External;
     let path = format!("\n  export PATH={}/bin:$PATH", local::layout::STATE);
     let down = "\nTo remove the whole local cluster:\n  cargo cluster down";
@@ -253,7 +262,7 @@ fn print_next_steps(cluster: &Cluster) {
 The cluster stays up. To explore it:
   export KUBECONFIG={}{}
   kubectl --namespace {NAMESPACE} get taskstoreclusters,pods,persistentvolumeclaims -o wide
-  kubectl --namespace {NAMESPACE} describe taskstorecluster {NAME}
+  kubectl --namespace {NAMESPACE} describe taskstorecluster
   kubectl --namespace {} logs deployment/{}
 To remove the demo:
   kubectl delete namespace {NAMESPACE}{}

@@ -30,6 +30,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub use ecosystem::app_pods::demo as app_pods_demo;
 pub use measurements::Measurements;
 pub use registry::all;
 pub use runner::{Report, Selection, main, run};

@@ -24,6 +24,9 @@ pub fn all() -> Vec<TestCase> {
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
         Product LocalCluster "namespace-lost-and-restored" => backup::restore::namespace_lost;
         Product LocalCluster "sidecar-app-crashes-and-changes" => lifecycle::sidecar::app_crashes_and_changes;
+        Product LocalCluster "app-pods-scaled" => lifecycle::app_pods::scaled;
+        Product LocalCluster "app-pods-authorized" => lifecycle::app_pods::authorized;
+        Product LocalCluster "app-pods-all-unready" => lifecycle::app_pods::all_unready;
         Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;
         Product AnyCluster "namespace-validation" => namespaces::validation::schema;
@@ -89,6 +92,7 @@ pub fn all() -> Vec<TestCase> {
         Ecosystem LocalCluster "ecosystem-argo-cd" => ecosystem::gitops::argo_cd_runs_a_store;
         Ecosystem LocalCluster "ecosystem-flux" => ecosystem::gitops::flux_runs_a_store;
         Ecosystem LocalCluster "ecosystem-keda" => ecosystem::keda::scales_workers;
+        Ecosystem LocalCluster "ecosystem-app-pods-on-cpu" => ecosystem::hpa::follows_cpu;
         Ecosystem LocalCluster "ecosystem-cert-manager" => ecosystem::cert_manager::renews;
         Ecosystem LocalCluster "ecosystem-prometheus-operator" => ecosystem::prometheus::monitors;
         Ecosystem LocalCluster "ecosystem-helm-adopts" => ecosystem::helm::adopts;
@@ -130,6 +134,7 @@ pub fn all() -> Vec<TestCase> {
         Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
         Product Endurance "upgrade-raises-no-divergence" => recovery::divergence::none_in_an_upgrade;
         Product Endurance "operator-upgrade-moves-no-member" => operator::upgrade::moves_no_member;
+        Product Endurance "app-pods-operator-rolled-back" => lifecycle::app_pods::operator_rolled_back;
         Product Endurance "assigned-user-ids" => security::assigned_ids::operator_and_store;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;
@@ -137,6 +142,8 @@ pub fn all() -> Vec<TestCase> {
         Product QuietCluster "operator-frozen" => operator::frozen::operator;
         Ecosystem QuietCluster "ecosystem-install-by-argo-cd" => ecosystem::gitops::argo_cd_installs;
         Ecosystem QuietCluster "ecosystem-install-by-flux" => ecosystem::gitops::flux_installs;
+        // A cluster has room for only one KEDA.
+        Ecosystem QuietCluster "ecosystem-app-pods-on-backlog" => ecosystem::app_pods::deployed_by_argo_cd;
         Ecosystem QuietCluster "monitoring"                => monitoring::alerts_and_dashboards;
         // If another test adds a CRD during Velero's API discovery, backups fail for five minutes.
         Ecosystem QuietCluster "ecosystem-velero" => ecosystem::velero::with_and_without_pods;

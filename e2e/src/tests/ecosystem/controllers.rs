@@ -2,9 +2,11 @@
 
 use crate::build::ecosystem::Project;
 use crate::cluster::local::layout::{CONTROL, CONTROL_NAME, kubeconfig, namespace_file};
+use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::process::program;
 use crate::tests::TestContext;
 use anyhow::{Context, Result};
+use serde_json::json;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -92,6 +94,27 @@ impl Controllers {
             .stderr(log);
         self.running.push((name, command.spawn()?));
         Ok(())
+    }
+
+    /// Lets the API server forward an API, named like `v1beta1.metrics.k8s.io`, to a controller's port.
+    pub async fn register_api(&self, name: &str, port: u16) -> Result<()> {
+        let (version, group) = name.split_once('.').context("no group")?;
+        self.home.apply_all(&[
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "api"}, "spec": {"type": "ExternalName", "externalName": CONTROL}}),
+            json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": name}, "spec": {
+                "group": group, "version": version, "groupPriorityMinimum": 100, "versionPriority": 100,
+                "service": {"namespace": self.home.namespace, "name": "api", "port": port}, "insecureSkipTLSVerify": true,
+            }}),
+        ])
+        .await?;
+        let wait = [
+            "wait",
+            "apiservice",
+            name,
+            "--for=condition=Available",
+            KUBECTL_TIMEOUT,
+        ];
+        self.home.kubectl(&wait).await.map(drop)
     }
 
     fn print_logs(&self) {

@@ -3,7 +3,7 @@
 use super::controllers::Controllers;
 use super::manual::manifest;
 use crate::build::ecosystem::KEDA;
-use crate::cluster::local::layout::{CONTROL, PAUSE_IMAGE, kubeconfig};
+use crate::cluster::local::layout::{PAUSE_IMAGE, kubeconfig};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::host;
 use crate::tests::TestContext;
@@ -20,8 +20,16 @@ const WORKERS: &str = "deployment/mail-worker";
 const COOLDOWN: Duration = Duration::from_secs(5);
 
 pub async fn scales_workers(test: TestContext) -> Result<()> {
-    Controllers::with(&test, async |controllers| {
-        let outcome = scale(&test, controllers).await;
+    with_cleanup(&test, async |controllers| scale(&test, controllers).await).await
+}
+
+/// Runs `body`, which starts KEDA.
+pub async fn with_cleanup(
+    test: &TestContext,
+    body: impl AsyncFnOnce(&mut Controllers) -> Result<()>,
+) -> Result<()> {
+    Controllers::with(test, async |controllers| {
+        let outcome = body(controllers).await;
         // Without KEDA, its finalizers and its API would block the deletion of namespaces.
         test.kubectl(&[
             "delete",
@@ -39,7 +47,7 @@ pub async fn scales_workers(test: TestContext) -> Result<()> {
 
 async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> {
     let mut store = test.ready_store("demo", 1).await?;
-    start(test, controllers, &store).await?;
+    start(test, controllers, Some(store.ca_pem().await?)).await?;
     let mut scaled = manifest(test, "queues.md", "kind: ScaledObject")?;
     scaled["spec"]["pollingInterval"] = json!(1);
     scaled["spec"]["cooldownPeriod"] = json!(COOLDOWN.as_secs());
@@ -142,7 +150,11 @@ async fn up_and_down(test: &TestContext, store: &Store) -> Result<()> {
         .await
 }
 
-async fn start(test: &TestContext, controllers: &mut Controllers, store: &Store) -> Result<()> {
+pub async fn start(
+    test: &TestContext,
+    controllers: &mut Controllers,
+    trusted: Option<String>,
+) -> Result<()> {
     let binaries = controllers.install(&KEDA).await?;
     let (home, dir) = (controllers.home.clone(), controllers.dir().to_owned());
     // One certificate secures the adapter's port, and both ends of its connection to the operator.
@@ -155,7 +167,9 @@ async fn start(test: &TestContext, controllers: &mut Controllers, store: &Store)
         fs::write(dir.join(file), pem)?;
     }
     fs::create_dir(dir.join("trusted"))?;
-    fs::write(dir.join("trusted/ca.crt"), store.ca_pem().await?)?;
+    if let Some(pem) = trusted {
+        fs::write(dir.join("trusted/ca.crt"), pem)?;
+    }
     let [grpc, https, metrics] = host::free_ports()?;
     let environment = [
         ("WATCH_NAMESPACE", test.namespace.as_str()),
@@ -174,21 +188,5 @@ async fn start(test: &TestContext, controllers: &mut Controllers, store: &Store)
     );
     controllers.start(binaries.join("keda"), &operator, &environment)?;
     controllers.start(binaries.join("keda-adapter"), &adapter, &environment)?;
-    home.apply_all(&[
-        json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "adapter"}, "spec": {"type": "ExternalName", "externalName": CONTROL}}),
-        json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": API_SERVICE}, "spec": {
-            "group": "external.metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100,
-            "service": {"namespace": home.namespace, "name": "adapter", "port": https}, "insecureSkipTLSVerify": true,
-        }}),
-    ])
-    .await?;
-    home.kubectl(&[
-        "wait",
-        "apiservice",
-        API_SERVICE,
-        "--for=condition=Available",
-        KUBECTL_TIMEOUT,
-    ])
-    .await
-    .map(drop)
+    controllers.register_api(API_SERVICE, https).await
 }

@@ -2,7 +2,7 @@
 
 use crate::build::cargo::workspace;
 use crate::tests::TestContext;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
 
@@ -19,4 +19,14 @@ pub fn manifest(test: &TestContext, page: &str, text: &str) -> Result<Value> {
     Ok(serde_norway::from_str(
         &block.replace(NAMESPACE, &test.namespace),
     )?)
+}
+
+/// Returns a file of `crds/examples`, for the test's namespace. `page` must show the same object.
+pub fn example(test: &TestContext, file: &str, page: &str) -> Result<Value> {
+    let text = fs::read_to_string(workspace().join("crds/examples").join(file))?;
+    let example: Value = serde_norway::from_str(&text.replace(NAMESPACE, &test.namespace))?;
+    let kind = example["kind"].as_str().context("no kind")?;
+    let shown = manifest(test, page, &format!("kind: {kind}"))?;
+    ensure!(shown == example, "docs/{page} differs from {file}");
+    Ok(example)
 }

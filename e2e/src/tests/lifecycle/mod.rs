@@ -1,5 +1,6 @@
 //! Creating, scaling, updating and deleting clusters.
 
+pub mod app_pods;
 pub mod create;
 pub mod foreign_volume;
 pub mod hibernation;

@@ -4,5 +4,6 @@ pub mod availability;
 pub mod fixtures;
 pub mod history;
 pub mod load;
+pub mod mailer;
 pub mod offline;
 pub mod poll;
