@@ -53,7 +53,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: sigstore/cosign-installer@v4.1.2
-      - run: rustup target add aarch64-unknown-linux-gnu
+      - run: rustup target add aarch64-unknown-linux-gnu aarch64-unknown-linux-musl x86_64-unknown-linux-musl
       - run: rustup component add llvm-tools
       - run: sudo apt-get update && sudo apt-get install --yes buildah gcc-aarch64-linux-gnu libc6-dev-arm64-cross
       - uses: actions/download-artifact@v7

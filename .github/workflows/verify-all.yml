@@ -38,6 +38,8 @@ jobs:
           node-version: ${{ matrix.node }}
       - if: contains(matrix.checks, 'macos')
         run: rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu
+      - if: contains(matrix.checks, 'release')
+        run: rustup target add x86_64-unknown-linux-musl
       # The local cluster needs root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo verify --all ${{ matrix.checks }}
       - if: failure() && matrix.checks == 'fuzz'

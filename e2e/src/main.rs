@@ -57,7 +57,7 @@ enum Command {
     Fuzz(Forwarded),
     /// Run `cargo sim` with an optimized build, for long searches
     Sim(Forwarded),
-    /// Build only the release's `taskstore`, with profile-guided optimisation, and print its path
+    /// Build only the release image's `taskstore`, with profile-guided optimisation, and print its path
     Pgo,
     /// Regenerate the README's screenshot of the web UI
     Screenshot,

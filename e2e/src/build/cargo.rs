@@ -5,7 +5,7 @@ use crate::host;
 use crate::process::{output, program};
 use crate::progress::step;
 use anyhow::{Context, Result, ensure};
-use load::build::static_target;
+use load::build::{STATIC_GLIBC, static_target};
 use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,14 +37,14 @@ pub enum Build {
 }
 
 impl Build {
-    fn profile(self) -> &'static str {
+    pub(super) fn profile(self) -> &'static str {
         match self {
             Self::Dev => "dev",
             Self::Image => "image",
         }
     }
 
-    fn directory(self) -> &'static str {
+    pub(super) fn directory(self) -> &'static str {
         match self {
             Self::Dev => "debug",
             Self::Image => "image",
@@ -67,7 +67,7 @@ pub async fn example(name: &str) -> Result<PathBuf> {
     Ok(dir.join("examples").join(name))
 }
 
-/// Builds static binaries for this machine, which run in an empty image. Returns their directory.
+/// Builds binaries with a static glibc for this machine, which run in an empty image. Returns their directory.
 pub async fn compile_static(build: Build, names: &[&str]) -> Result<PathBuf> {
     let mut dirs = compile_for(build, names, &[Architecture::here()?]).await?;
     dirs.pop().context("an architecture has a directory")
@@ -115,7 +115,8 @@ async fn link_statically(names: &[&str]) -> Result<PathBuf> {
         };
         let mut link = cargo(&["rustc", "--package", package, "--bin", name]);
         link.arg(format!("--features=taskstore-features,{features}"))
-            .args(["--", "-Ctarget-feature=+crt-static", "-Cstrip=symbols"]);
+            .args(["--", "-Cstrip=symbols"])
+            .args(STATIC_GLIBC);
         run(&[name], &mut link).await?;
         // The next build replaces the file. A rename keeps an earlier copy whole while it is read.
         let copy = dir.join(format!("{name}.new"));
@@ -138,7 +139,7 @@ async fn cross_linker(target: &str, architecture: &Architecture) -> Result<Strin
     Ok(linker)
 }
 
-fn bins<'a>(names: &[&'a str]) -> impl Iterator<Item = &'a str> {
+pub(super) fn bins<'a>(names: &[&'a str]) -> impl Iterator<Item = &'a str> {
     names.iter().flat_map(|name| ["--bin", name])
 }
 

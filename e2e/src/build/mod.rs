@@ -5,6 +5,7 @@ pub mod baseline;
 pub mod cache;
 pub mod cargo;
 pub mod conda;
+pub mod cross;
 pub mod ecosystem;
 pub mod go;
 pub mod kubernetes;

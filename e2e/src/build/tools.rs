@@ -175,6 +175,25 @@ pub async fn unpacked(package: &str) -> Result<PathBuf> {
     .await
 }
 
+/// Returns a tar archive of the root directory that `mmdebstrap` builds with these arguments.
+pub async fn debian_root(name: &str, arguments: &[&str]) -> Result<PathBuf> {
+    const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
+    let key = Key::default().text(&arguments.join(" "));
+    let dir = cache::entry("debian", name, &key, async |fresh| {
+        let packages = [
+            ("debian-archive-keyring", KEYRING),
+            ("mmdebstrap", "mmdebstrap"),
+        ];
+        host::ensure_packages(&packages).await?;
+        let mut bootstrap = program("mmdebstrap", arguments);
+        output(bootstrap.arg(fresh.join("root.tar")))
+            .await
+            .map(drop)
+    })
+    .await?;
+    Ok(dir.join("root.tar"))
+}
+
 pub async fn actionlint() -> Result<PathBuf> {
     let package = "github.com/rhysd/actionlint/cmd/actionlint";
     installed("actionlint", package, ACTIONLINT, "half a minute").await

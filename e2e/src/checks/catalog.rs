@@ -131,7 +131,7 @@ pub fn checks() -> Vec<Check> {
             "fuzz" [Time] "five minutes of coverage-guided fuzzing for each parser" => |_| fuzz();
             "images" [Root] "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
             "containerfile" [Root, Time] "both images, compiled in a container as by `docker build`" => |_| source_build::check();
-            "release" [Root, Time, Docs] "a release, pushed to a registry on loopback and pulled again" => |_| release();
+            "release" [Root, Time, Docs] "a release, pushed to a registry on loopback and pulled again; its binaries on another distribution" => |_| release();
             "e2e" [Root, Docs] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
             "monitoring" [Root, Time] "a real Prometheus evaluates the dashboards, and alerts on real faults" => |_| e2e(&["monitoring"], None, 1);
             "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, metrics-server, cert-manager and Prometheus CRDs" => |_| ecosystem();

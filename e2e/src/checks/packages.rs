@@ -1,13 +1,13 @@
 //! Follows the manual as a new user would: with a release's packages, outside the checkout, and without Rust.
 
 use crate::build::architecture::Architecture;
-use crate::build::cargo::{Build, NODE, compile_static, workspace};
+use crate::build::cargo::{NODE, compile, workspace};
 use crate::build::python;
 use crate::build::typescript::QUIET_NPM;
 use crate::checks::examples;
 use crate::docs::Target;
 use crate::host;
-use crate::process::{output, search_path};
+use crate::process::{output, program, search_path};
 use crate::progress::say;
 use crate::release::packages::{self, Platform};
 use crate::release::{components, licenses};
@@ -26,7 +26,10 @@ pub async fn check() -> Result<()> {
     host::ensure_packages(&[("python3-venv", "/var/lib/dpkg/info/python3-venv.list")]).await?;
     let (project, path) = (tempfile::tempdir()?, path_without_rust()?);
     let (project, path) = (project.path(), path.path());
-    let binary = compile_static(Build::Dev, &[NODE]).await?.join(NODE);
+    // A build for musl takes minutes, so only the `release` check has one. Symbols would slow down the packing.
+    let stripped = tempfile::tempdir()?;
+    let (built, binary) = (compile(&[NODE]).await?, stripped.path().join(NODE));
+    output(program("strip", ["-o"]).arg(&binary).arg(built.join(NODE))).await?;
     let here = Architecture::here()?;
     let licenses = licenses::collect(&components::find(&[here], false).await?)?;
     tokio::try_join!(

@@ -3,6 +3,7 @@
 
 use crate::build::architecture::Architecture;
 use crate::build::cargo::{self, Build, NODE, OPERATOR, PLUGIN, RELAY};
+use crate::build::cross;
 use crate::host;
 use crate::process::{find, output, program, succeeded};
 use crate::progress::step;
@@ -14,8 +15,10 @@ use clap::Args;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Binaries that are published for download.
-const DOWNLOADS: [&str; 2] = [NODE, PLUGIN];
+/// Binaries that are published for download. On Linux, they are built for musl.
+pub const DOWNLOADS: [&str; 2] = [NODE, PLUGIN];
+/// Binaries in the images. They keep glibc, whose resolver tries a pod's search domains whatever `ndots` is.
+const IN_IMAGES: [&str; 3] = [NODE, RELAY, OPERATOR];
 /// Lists the pushed images and charts with their digests.
 pub const PUSHED: &str = "images.txt";
 pub const CHECKSUMS: &str = "SHA256SUMS";
@@ -72,7 +75,7 @@ pub async fn push(settings: &Images) -> Result<()> {
     let registry = registry(&settings.registry)?;
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let here = [Architecture::here()?];
-    let built = cargo::compile_for(build(settings.how), &[NODE, RELAY, OPERATOR], &here).await?;
+    let built = cargo::compile_for(build(settings.how), &IN_IMAGES, &here).await?;
     let licenses = licenses::collect(&components::find(&here, false).await?)?;
     let work = tempfile::tempdir()?;
     write_images(&registry, &built[0], here[0], licenses.path(), work.path()).await?;
@@ -150,12 +153,12 @@ async fn binaries_and_images(
     dir: &Path,
 ) -> Result<()> {
     host::ensure_packages(&[("buildah", "buildah")]).await?;
-    let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = match build(settings.how) {
-        Build::Dev => cargo::compile_for(Build::Dev, &names, architectures).await?,
-        Build::Image => pgo::compile_release(&names, architectures).await?,
+        Build::Dev => cargo::compile_for(Build::Dev, &IN_IMAGES, architectures).await?,
+        Build::Image => pgo::compile_release(&IN_IMAGES, architectures).await?,
     };
     let components = components::find(architectures, settings.macos.is_some()).await?;
+    let components = components.with_musl().await?;
     fs::write(dir.join(sbom::FILE), sbom::render(&components))?;
     let licenses = licenses::collect(&components)?;
     packages::copy_licenses(licenses.path(), dir)?;
@@ -163,7 +166,8 @@ async fn binaries_and_images(
         write_downloads(built, Platform::MacOs, licenses.path(), dir).await?;
     }
     for (architecture, built) in architectures.iter().zip(&built) {
-        write_downloads(built, Platform::Linux(*architecture), licenses.path(), dir).await?;
+        let musl = cross::musl(build(settings.how), &DOWNLOADS, *architecture).await?;
+        write_downloads(&musl, Platform::Linux(*architecture), licenses.path(), dir).await?;
         write_images(registry, built, *architecture, licenses.path(), dir).await?;
     }
     Ok(())

@@ -1,7 +1,8 @@
-//! Finds the code that is linked into the released binaries: crates, the Rust standard library and glibc.
+//! Finds the code that is linked into the released binaries: crates, the Rust standard library and C libraries.
 
 use crate::build::architecture::{Architecture, MACOS_TARGET};
 use crate::build::cargo::cargo;
+use crate::build::cross::{self, ZIG_VERSION};
 use crate::process::{output, program, run};
 use anyhow::{Context, Result};
 use serde::Deserialize;
@@ -18,6 +19,44 @@ pub struct Components {
     pub rust_version: String,
     /// Each architecture's toolchain has its own.
     pub glibc: BTreeSet<Glibc>,
+    /// Only the downloads have these.
+    pub from_zig: Vec<Library>,
+}
+
+pub struct Library {
+    pub name: &'static str,
+    pub version: String,
+    /// An SPDX expression.
+    pub license: &'static str,
+    pub license_files: Vec<PathBuf>,
+    /// The vendor and product in its CPE name.
+    pub product: &'static str,
+}
+
+impl Components {
+    /// Adds what Zig links into a binary for musl.
+    pub async fn with_musl(self) -> Result<Self> {
+        let zig = cross::zig().await?.join("ziglang");
+        let header = fs::read_to_string(zig.join("lib/libc/musl/src/internal/version.h"))?;
+        let version = header.split('"').nth(1).context("musl has no version")?;
+        let musl = Library {
+            name: "musl",
+            version: version.to_owned(),
+            license: "MIT",
+            license_files: vec![zig.join("lib/libc/musl/COPYRIGHT")],
+            product: "musl-libc:musl",
+        };
+        // The compiler's builtins, and LLVM's libunwind.
+        let runtime = Library {
+            name: "zig-runtime",
+            version: ZIG_VERSION.to_owned(),
+            license: "MIT AND Apache-2.0 WITH LLVM-exception",
+            license_files: vec![zig.join("LICENSE"), zig.join("lib/libunwind/LICENSE.TXT")],
+            product: "ziglang:zig",
+        };
+        let from_zig = vec![musl, runtime];
+        Ok(Self { from_zig, ..self })
+    }
 }
 
 #[derive(Deserialize)]
@@ -90,6 +129,7 @@ pub async fn find(architectures: &[Architecture], with_macos: bool) -> Result<Co
         crates: linked(serde_json::from_str(&output(&mut metadata).await?)?),
         rust_version: rust_version.context("rustc has no version")?.to_owned(),
         glibc: libraries,
+        from_zig: Vec::new(),
     })
 }
 

@@ -1,14 +1,17 @@
 //! Publishes a release to a registry on loopback, and checks what a user would download.
 
 use crate::build::architecture::Architecture;
-use crate::build::cargo::{self, NODE, OPERATOR, PLUGIN};
-use crate::build::tools;
+use crate::build::cargo::{Build, NODE, OPERATOR};
+use crate::build::{cross, tools};
 use crate::host;
 use crate::process::{output, program};
-use crate::release::artifacts::{self, Artifacts, BuildOptions, CHECKSUMS, Images, PUSHED};
+use crate::release::artifacts::{
+    self, Artifacts, BuildOptions, CHECKSUMS, DOWNLOADS, Images, PUSHED,
+};
 use crate::release::images::Buildah;
 use crate::release::licenses::{IMAGE_DIR, LICENSE, NOTICES};
-use crate::release::{VERSION, charts, registry, sbom};
+use crate::release::packages::Platform;
+use crate::release::{VERSION, charts, host_lookup, registry, sbom};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
@@ -46,7 +49,7 @@ pub async fn check() -> Result<()> {
         tag: Some(format!("v{VERSION}")),
         native_only: true,
         // Linux binaries stand in for those from a Mac, to check their packaging.
-        macos: Some(cargo::compile_static(cargo::Build::Dev, &[NODE, PLUGIN]).await?),
+        macos: Some(cross::musl(Build::Dev, &DOWNLOADS, Architecture::here()?).await?),
         how: HOW,
     })
     .await?;
@@ -91,14 +94,36 @@ async fn check_image(reference: &str, name: &str) -> Result<()> {
     let root = Path::new(root.trim());
     let licenses = root.join(IMAGE_DIR.trim_start_matches('/'));
     let checked = check_binary(&root.join(name), &licenses).await;
-    checked.with_context(|| reference.to_owned())
+    checked.with_context(|| reference.to_owned())?;
+    // Users copy this one into their own images.
+    if name == NODE {
+        host_lookup::check(&root.join(name), name).await?;
+    }
+    Ok(())
 }
 
 async fn check_archives(release: &Path) -> Result<()> {
-    let architecture = Architecture::here()?.oci;
-    for name in [NODE, PLUGIN] {
-        let file = format!("{name}-{VERSION}-linux-{architecture}");
+    let here = Architecture::here()?;
+    for name in DOWNLOADS {
+        let file = format!("{name}-{VERSION}-linux-{}", here.oci);
         let checked = check_binary(&release.join(&file), release).await;
+        checked.with_context(|| file.clone())?;
+        host_lookup::check(&release.join(file), name).await?;
+    }
+    let tags = format!("manylinux_2_17_{0}.musllinux_1_1_{0}", here.rust);
+    let (os, cpu) = Platform::Linux(here).npm_os_and_cpu();
+    for (file, binary) in [
+        (
+            format!("taskstore_bin-{VERSION}-py3-none-{tags}.whl"),
+            format!("taskstore_bin-{VERSION}.data/scripts/{NODE}"),
+        ),
+        (
+            format!("taskstore-bin-{os}-{cpu}-{VERSION}.tgz"),
+            format!("package/{NODE}"),
+        ),
+    ] {
+        let dir = unpacked(&release.join(&file)).await?;
+        let checked = host_lookup::check(&dir.path().join(binary), NODE).await;
         checked.context(file)?;
     }
     for (file, license_dir) in [
@@ -141,7 +166,7 @@ fn check_sbom(release: &Path) -> Result<()> {
         .iter()
         .filter_map(|one| one["name"].as_str())
         .collect();
-    for wanted in ["glibc", "rust-std", "rustls", "kube"] {
+    for wanted in ["glibc", "musl", "rust-std", "rustls", "kube"] {
         ensure!(names.contains(&wanted), "the SBOM lacks {wanted}");
     }
     let unlinked = ["windows", "winapi", "serde_derive", "taskstore-e2e"];

@@ -92,6 +92,13 @@ fn notices(components: &Components) -> Result<String> {
         ));
         glibc_files(glibc).try_for_each(|file| add(&file, &name))?;
     }
+    for library in &components.from_zig {
+        let name = format!("{} {}", library.name, library.version);
+        list.push(format!("{name}, {}", library.license));
+        for file in &library.license_files {
+            add(file, &name)?;
+        }
+    }
     for one in components.crates.iter().filter(|one| one.source.is_some()) {
         let name = format!("{} {}", one.name, one.version);
         let files = license_files(one.manifest_path.parent().context("no directory")?)?;

@@ -5,6 +5,7 @@ pub mod artifacts;
 pub mod charts;
 pub mod components;
 pub mod dry_run;
+pub mod host_lookup;
 pub mod images;
 pub mod licenses;
 pub mod manifest;

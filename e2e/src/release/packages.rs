@@ -7,13 +7,15 @@ use crate::host;
 use crate::process::{output, program};
 use crate::release::VERSION;
 use crate::release::licenses::{self, LICENSE, NOTICES};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 const SUMMARY: &str = "The taskstore binary: a local store, a worker and the CLI";
+/// The startup code of glibc reads this variable. A dynamically linked binary leaves that to the loader.
+const GLIBC_STARTUP: &[u8] = b"GLIBC_TUNABLES";
 
 #[derive(Clone, Copy, Debug)]
 pub enum Platform {
@@ -31,7 +33,7 @@ impl Platform {
         }
     }
 
-    /// A static binary runs with any C library.
+    /// A binary with a static musl uses no library of the system.
     fn wheel_tags(self) -> Vec<String> {
         match self {
             Self::Linux(Architecture { rust, .. }) => vec![
@@ -42,7 +44,7 @@ impl Platform {
         }
     }
 
-    fn npm_os_and_cpu(self) -> (&'static str, &'static str) {
+    pub(super) fn npm_os_and_cpu(self) -> (&'static str, &'static str) {
         match self {
             Self::Linux(Architecture::X86_64) => ("linux", "x64"),
             Self::Linux(other) => ("linux", other.oci),
@@ -136,9 +138,15 @@ async fn binary_npm_archive(
         .map(drop)
 }
 
-/// A file that was passed between CI jobs has lost its mode.
+/// Copies a binary into a download or a package, unless it is linked statically with glibc.
 pub fn copy_executable(from: &Path, to: &Path) -> Result<()> {
-    fs::copy(from, to).with_context(|| format!("copy {}", from.display()))?;
+    let binary = fs::read(from).with_context(|| format!("read {}", from.display()))?;
+    ensure!(
+        memchr::memmem::find(&binary, GLIBC_STARTUP).is_none(),
+        "{} is linked statically with glibc, which is only for images: build it for musl",
+        from.display()
+    );
+    fs::write(to, binary)?;
     Ok(fs::set_permissions(to, Permissions::from_mode(0o755))?)
 }
 
@@ -148,4 +156,23 @@ pub fn copy_licenses(from: &Path, to: &Path) -> Result<()> {
         fs::copy(from.join(name), to.join(name))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::process::feed;
+
+    #[tokio::test]
+    async fn a_binary_with_a_static_glibc_is_rejected() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let (binary, copy) = (dir.path().join("binary"), dir.path().join("copy"));
+        for (linking, is_accepted) in [("-pie", true), ("-static", false), ("-static-pie", false)] {
+            let mut compile = program("cc", [linking, "-fPIE", "-s", "-xc", "-", "-o"]);
+            feed(compile.arg(&binary), "int main(void) { return 0; }").await?;
+            let copied = copy_executable(&binary, &copy);
+            assert_eq!(copied.is_ok(), is_accepted, "{linking}: {copied:?}");
+        }
+        Ok(())
+    }
 }

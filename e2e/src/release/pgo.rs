@@ -1,5 +1,5 @@
-//! Builds the release's `taskstore` with profile-guided optimisation (PGO): an instrumented build, a training load, and
-//! a build that uses its profile.
+//! Builds the release image's `taskstore` with profile-guided optimisation (PGO): an instrumented build, a training
+//! load, and a build that uses its profile.
 
 use crate::build::architecture::Architecture;
 use crate::build::cache::{self, Key};
@@ -34,7 +34,7 @@ const UNMATCHED: [&str; 2] = ["no profile data available for function", "(hash m
 /// Some functions always lack a profile, because the linker leaves out libraries that nothing calls.
 const UNMATCHED_PERCENT_MAX: usize = 20;
 
-/// Compiles a release's binaries, and returns the directory of each architecture. The first must be this machine's.
+/// Compiles the images' binaries, and returns the directory of each architecture. The first must be this machine's.
 pub async fn compile_release(
     names: &[&str],
     architectures: &[Architecture],

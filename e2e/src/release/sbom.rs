@@ -2,7 +2,7 @@
 
 use crate::build::cargo::NODE;
 use crate::release::VERSION;
-use crate::release::components::{Components, Crate, Glibc};
+use crate::release::components::{Components, Crate, Glibc, Library};
 use serde_json::{Value, json};
 
 pub const FILE: &str = "sbom.cdx.json";
@@ -11,6 +11,7 @@ pub fn render(components: &Components) -> String {
     let mut list: Vec<Value> = components.crates.iter().map(of_crate).collect();
     list.push(of_rust(&components.rust_version));
     list.extend(components.glibc.iter().map(of_glibc));
+    list.extend(components.from_zig.iter().map(of_library));
     let sbom = json!({
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
@@ -49,6 +50,13 @@ fn of_glibc(glibc: &Glibc) -> Value {
     };
     let mut component = library("glibc", version, &purl, Some("LGPL-2.1-or-later"));
     component["cpe"] = cpe("gnu:glibc", &glibc.version);
+    component
+}
+
+fn of_library(one: &Library) -> Value {
+    let purl = format!("pkg:generic/{}@{}", one.name, one.version);
+    let mut component = library(one.name, &one.version, &purl, Some(one.license));
+    component["cpe"] = cpe(one.product, &one.version);
     component
 }
 

@@ -3,32 +3,24 @@
 //! Nothing is pulled from a registry. The base image is made from Debian's packages, and this machine's Rust toolchain
 //! and the vendored crates are mounted into it.
 
-use crate::build::cache::{self, Key};
 use crate::build::cargo::{NODE, OPERATOR, cargo, workspace};
+use crate::build::tools;
 use crate::host;
-use crate::process::{output, program, run, succeeded};
+use crate::process::{output, run, succeeded};
 use crate::progress::step;
 use crate::release::images::{self, Buildah, Image};
-use crate::release::{VERSION, manifest};
+use crate::release::{VERSION, host_lookup, manifest};
 use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 
-const PACKAGES: &[(&str, &str)] = &[
-    ("buildah", "buildah"),
-    (
-        "debian-archive-keyring",
-        "/usr/share/keyrings/debian-archive-keyring.gpg",
-    ),
-    ("mmdebstrap", "mmdebstrap"),
-];
 const BASE_IMAGE: &str = "localhost/rust";
 /// The Debian release and the C toolchain of the Containerfile's default base image.
 const DEBIAN: [&str; 3] = ["--variant=apt", "--include=gcc,libc6-dev", "bookworm"];
 
 pub async fn check() -> Result<()> {
     host::require_root()?;
-    host::ensure_packages(PACKAGES).await?;
+    host::ensure_packages(&[("buildah", "buildah")]).await?;
     let (buildah, work) = (Buildah::new()?, tempfile::tempdir()?);
     step("Make the base image", make_base_image(&buildah)).await?;
     let mounts = step("Vendor the crates", rust_mounts(work.path())).await?;
@@ -52,15 +44,8 @@ pub async fn check() -> Result<()> {
 }
 
 async fn make_base_image(buildah: &Buildah) -> Result<()> {
-    let key = Key::default().text(&DEBIAN.join(" "));
-    let dir = cache::entry("debian", "base-image", &key, async |fresh| {
-        let mut bootstrap = program("mmdebstrap", DEBIAN);
-        output(bootstrap.arg(fresh.join("root.tar")))
-            .await
-            .map(drop)
-    })
-    .await?;
-    let root = dir.join("root.tar").display().to_string();
+    let root = tools::debian_root("base-image", &DEBIAN).await?;
+    let root = root.display().to_string();
     for arguments in [
         ["from", "--name=base", "scratch"],
         ["add", "base", &root],
@@ -95,6 +80,10 @@ async fn run_binaries(buildah: &Buildah, reference: &str, name: &str) -> Result<
             printed.starts_with(&format!("{binary} {VERSION}")),
             "`{binary} --version` printed {printed:?}"
         );
+    }
+    if name == NODE {
+        let root = buildah.run(&["mount", container.trim()]).await?;
+        host_lookup::check(&Path::new(root.trim()).join(NODE), NODE).await?;
     }
     Ok(())
 }

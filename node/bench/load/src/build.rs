@@ -7,9 +7,16 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tokio::process::Command;
 
+/// The compiler's flags for the binaries in images. `charts/Containerfile` repeats them. Cargo runs the compiler in the
+/// root of the workspace.
+pub const STATIC_GLIBC: [&str; 2] = [
+    "-Ctarget-feature=+crt-static",
+    "-Clink-arg=node/static-glibc.c",
+];
+
 /// Returns cargo's arguments for static binaries. They replace the flags in `.cargo/config.toml`.
 pub fn static_target(target: &str) -> [String; 2] {
-    let mut flags = vec!["-Ctarget-feature=+crt-static"];
+    let mut flags = STATIC_GLIBC.to_vec();
     // There, the static glibc reaches only 4,096 entries of the global offset table, and position-independent code can
     // need more. A static binary has a fixed address there anyway.
     if target.starts_with("aarch64") {
