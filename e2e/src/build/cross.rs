@@ -18,7 +18,12 @@ pub async fn musl(build: Build, names: &[&str], architecture: Architecture) -> R
     let target = format!("{}-unknown-linux-musl", architecture.rust);
     let mut zigbuild = zigbuild(&["zigbuild", "--profile", build.profile()]).await?;
     // Zig supplies musl and its startup files. Its `memcpy` is faster than that of the musl which comes with Rust.
-    let flags = format!("--config=target.{target}.rustflags=['-Clink-self-contained=no']");
+    let mut flags = vec!["-Clink-self-contained=no"];
+    // For address space randomization. Zig ignores the `-static-pie` that Rust passes for this target.
+    if architecture == Architecture::X86_64 {
+        flags.push("-Clink-arg=-pie");
+    }
+    let flags = format!("--config=target.{target}.rustflags={flags:?}");
     compile(zigbuild.args(bins(names)).arg(flags), &target, build).await
 }
 

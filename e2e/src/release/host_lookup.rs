@@ -21,7 +21,7 @@ const MODULES: &str = "--include=libnss-mdns,libnss-myhostname,libnss-mymachines
 /// Runs its arguments beside a DNS server, and prints their exit code. Nothing listens on the ports that they use.
 const SCRIPT: &str = r#"
     ip link set lo up
-    dnsmasq --conf-file=/dev/null --pid-file= --no-resolv --no-hosts --address=/store.test/127.0.0.1
+    dnsmasq --conf-file=/dev/null --pid-file= --no-resolv --no-hosts --local=/test/ --host-record=store.test,127.0.0.1
     "$@" 2>&1 || echo "exit code $?"
 "#;
 /// Only a client that has found the address gets this far.
