@@ -77,7 +77,8 @@ fn scaling_changes_only_the_app_pods_and_no_condition() {
 #[test]
 #[ignore = "slow"]
 fn random_replicas_change_no_operation() {
-    let operations: [(&str, fn(&mut World)); 9] = [
+    type Begin = fn(&mut World);
+    let operations: [(&str, Begin); 9] = [
         ("bootstrap", |world| *world = created(3)),
         ("scale out", |world| {
             world.edit(|it| it.spec.members = Some(5))
@@ -233,7 +234,8 @@ fn app_pods_that_never_become_ready_stall_the_cluster_until_the_template_is_fixe
 fn only_the_app_pods_own_inputs_and_a_later_restart_replace_them() {
     let mut world = settled(5);
     let now = Time(world.now);
-    let changes: [(&dyn Fn(&mut TaskStoreCluster), usize); 7] = [
+    type Change<'a> = &'a dyn Fn(&mut TaskStoreCluster);
+    let changes: [(Change, usize); 7] = [
         (&|it| it.spec.image = Some("taskstore:2".into()), 0),
         (
             &|it| it.spec.scheduling.priority_class_name = Some("high".into()),

@@ -238,7 +238,7 @@ fn struct_fields(field: &FieldDescriptor, naming: Naming) -> Vec<(String, String
         (None, _) => vec![(standard, doc)],
         (Some(earlier), Naming::Earlier { .. }) => vec![(earlier, doc)],
         (Some(earlier), _) if holds_settings => vec![(earlier, deprecated("the method Config"))],
-        _ if earlier_type(&field.parent_message()).is_some() => vec![(standard, doc)],
+        _ if earlier_type(field.parent_message()).is_some() => vec![(standard, doc)],
         (Some(earlier), _) => vec![(standard.clone(), doc), (earlier, deprecated(&standard))],
     }
 }

@@ -42,7 +42,7 @@ pub fn renamed(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
 /// Returns the request fields that a client spells its own way, for its error messages. A name of one word is left out,
 /// because it cannot be told from the other words of a message.
 pub fn in_errors(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
-    let sent = schema::fields(pool).filter(|field| schema::is_sent(&field.parent_message()));
+    let sent = schema::fields(pool).filter(|field| schema::is_sent(field.parent_message()));
     let by_name = sent.map(|field| (field.name().to_owned(), field));
     let fields = BTreeMap::from_iter(by_name).into_values();
     fields.filter(|field| field.name().contains('_'))

@@ -31,7 +31,7 @@ pub fn fields(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
 pub fn is_sent(message: &MessageDescriptor) -> bool {
     let is_of_this_type = |field: &FieldDescriptor| field.kind().as_message() == Some(message);
     let mut holders = fields(message.parent_pool()).filter(is_of_this_type);
-    message.name().ends_with("Request") || holders.any(|field| is_sent(&field.parent_message()))
+    message.name().ends_with("Request") || holders.any(|field| is_sent(field.parent_message()))
 }
 
 /// Returns whether the field is a point in time, as opposed to a duration.

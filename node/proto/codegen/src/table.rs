@@ -65,7 +65,7 @@ fn message(message: MessageDescriptor) -> String {
 
 fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
     let mut aliases = Vec::new();
-    if names::is_renamed(field) && schema::is_sent(&field.parent_message()) {
+    if names::is_renamed(field) && schema::is_sent(field.parent_message()) {
         let standard = names::standard(field);
         aliases = vec![standard.clone(), standard.to_lower_camel_case()];
         aliases.dedup();
