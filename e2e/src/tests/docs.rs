@@ -21,7 +21,7 @@ const STORE: &str = "demo";
 const SECONDS_MAX: &str = "480";
 const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
 const IMAGE: &str = "registry.example.com/team/taskstore:0.1.0";
-/// The bucket that the page about backups names.
+/// The bucket that the pages name.
 const BUCKET: &str = "s3://acme-backups/taskstore";
 /// How the disaster recovery recipe starts, and what the test does first. The page must not invite readers to run this.
 const RECIPE: &str = "lineage=$(";
@@ -32,6 +32,12 @@ kubectl delete pod,pvc,secret,configmap --selector taskstore.dev/cluster=demo --
 
 pub async fn readme(test: TestContext) -> Result<()> {
     run_page(&test, "README.md").await
+}
+
+pub async fn tutorial(test: TestContext) -> Result<()> {
+    bucket::make().await?;
+    run_page(&test, "docs/tutorial.md").await?;
+    remove_backups(&test)
 }
 
 pub async fn installing(test: TestContext) -> Result<()> {
@@ -54,6 +60,10 @@ pub async fn backups(test: TestContext) -> Result<()> {
             && restored.storage == original.spec.storage,
         "after disaster recovery the spec is {restored:?}"
     );
+    remove_backups(&test)
+}
+
+fn remove_backups(test: &TestContext) -> Result<()> {
     let dir = bucket::dir().join(&test.namespace);
     fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))
 }
@@ -203,6 +213,17 @@ mod tests {
             let test = format!("run_page(&test, \"{name}\")");
             assert_eq!(runs.is_some(), own.contains(&test), "{name}");
         }
+    }
+
+    /// `installed-from-a-clone` runs only those of the installation guide, because it needs the cluster to itself.
+    #[test]
+    fn the_tutorial_installs_with_the_commands_of_the_installation_guide() {
+        let commands = |page: &str| {
+            let text = fs::read_to_string(workspace().join(page)).expect("a page is readable");
+            let (_, rest) = text.split_once("```sh registry\n").expect("a block");
+            rest.split("```").next().map(str::to_owned)
+        };
+        assert_eq!(commands("docs/tutorial.md"), commands("docs/installing.md"));
     }
 
     /// Returns the first code block that could overwrite the spec of an existing store. A whole manifest is safe only

@@ -84,6 +84,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "rolling-image-update-of-five" => lifecycle::rollout::image_of_five;
         Product LocalCluster "next-version-and-back" => lifecycle::upgrade::next_and_back;
         Product LocalCluster "broken-while-paused" => operator::paused::broken_while_paused;
+        Product LocalCluster "docs-tutorial" => docs::tutorial;
         Product LocalCluster "docs-backups" => docs::backups;
         Product LocalCluster "backup-to-s3" => backup::s3::under_load;
         Product LocalCluster "labels-and-proxy" => operator::environment::labels_and_proxy;
