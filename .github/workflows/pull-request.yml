@@ -19,7 +19,7 @@ jobs:
         # `cargo verify workflow` fails if a check of the default run is missing here.
         checks:
           - fmt imports clippy generated workflow charts test compat
-          - python outbox go conformance typescript azure ipv6 ui sign-in
+          - python outbox go conformance typescript azure ipv6 ui site sign-in
           - sim soak memory compat-clients work packages
           - operator images e2e
     steps:

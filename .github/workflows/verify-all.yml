@@ -15,7 +15,7 @@ jobs:
         checks:
           - fmt imports clippy generated workflow charts test
           - upgrade compat compat-clients semver manuals memory soak porcupine
-          - python outbox go conformance typescript azure ipv6 ui sign-in keycloak work packages
+          - python outbox go conformance typescript azure ipv6 ui site sign-in keycloak work packages
           - sim planted
           - images containerfile release
           - operator e2e

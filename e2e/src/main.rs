@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
-use e2e::build::baseline;
 use e2e::build::tasks::{self, Forwarded};
+use e2e::build::{baseline, site};
 use e2e::checks::{advisories, cgroup_v2, operator, ui, verify};
 use e2e::cluster::{Cluster, install, local};
 use e2e::process::succeeded;
@@ -51,6 +51,8 @@ enum Command {
     Images(artifacts::Images),
     /// Regenerate the protocol's types, the CRDs, `charts/install.yaml` and the reference pages
     Generate,
+    /// Build the manual as a site with search, and print the path of its front page
+    Manual(site::Options),
     /// Compare the speed of TaskStore and Redis
     BenchRedis(Forwarded),
     /// Run libFuzzer on the parsers and on the state machine's commands
@@ -137,6 +139,10 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Generate => {
             tasks::generate().await?;
             manifest::write().await?;
+        }
+        Command::Manual(options) => {
+            let site = site::build(&options).await?;
+            println!("{}", site.join("index.html").display());
         }
         Command::BenchRedis(rest) => succeeded(tasks::bench_redis().args(rest.arguments)).await?,
         Command::Fuzz(rest) => succeeded(tasks::fuzz().args(rest.arguments)).await?,

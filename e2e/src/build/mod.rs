@@ -10,6 +10,7 @@ pub mod ecosystem;
 pub mod go;
 pub mod kubernetes;
 pub mod python;
+pub mod site;
 pub mod tasks;
 pub mod tools;
 pub mod typescript;

@@ -215,6 +215,16 @@ pub async fn browser_libraries() -> Result<PathBuf> {
     .await
 }
 
+pub async fn mdbook() -> Result<PathBuf> {
+    cargo_subcommand("mdbook", "0.5.2").await
+}
+
+/// Returns the package with mermaid's single-file build. It lacks only mind maps, architecture diagrams and formulas.
+pub async fn mermaid() -> Result<PathBuf> {
+    let modules = packages("mermaid", &["@mermaid-js/tiny@11.17.2"]).await?;
+    Ok(modules.join("@mermaid-js/tiny"))
+}
+
 pub async fn buf() -> Result<PathBuf> {
     Ok(packages("buf", &["@bufbuild/buf@1.76.0"])
         .await?

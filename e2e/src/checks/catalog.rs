@@ -94,6 +94,7 @@ pub fn checks() -> Vec<Check> {
             "fmt" [] "formatting of Rust and Go" => |_| fmt();
             "imports" [Docs] "import rules and file conventions" => |_| only("tidy");
             "generated" [Docs] "generated files are up to date" => |_| only("generated");
+            "site" [Docs] "the manual's site: links, anchors, diagrams and search" => |_| ui::site();
             "test" [Docs] "`cargo test`, the slow tests, and those of the harness" => test;
             "python" [Docs] "the Python package: lints, types, tests and docs" => |coverage| python::check(Coverage::seed(coverage));
             "outbox" [Docs] "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;

@@ -1,8 +1,8 @@
-//! Lints the web UI, and drives it in a real browser for its tests and the README's screenshot. The scripts are in
-//! `e2e/ui`.
+//! Lints the web UI, and drives it in a real browser for its tests and the README's screenshot. Also opens the
+//! manual's site. The scripts are in `e2e/ui`.
 
 use crate::build::cargo::{self, NODE, harness};
-use crate::build::{go, python, tools, typescript};
+use crate::build::{go, python, site, tools, typescript};
 use crate::host;
 use crate::process::{find, output, program, succeeded};
 use anyhow::{Context, Result};
@@ -30,6 +30,14 @@ pub async fn check() -> Result<()> {
     // Not `try_join`: a killed test would leave its store running.
     let (linted, tested) = tokio::join!(lint(), succeeded(&mut test));
     linted.and(tested)
+}
+
+/// Builds the manual's site, and checks its links, diagrams and search.
+pub async fn site() -> Result<()> {
+    let site = site::build(&site::Options::default()).await?;
+    let mut test = with_browser(&["--test"]).await?;
+    test.arg(harness().join("ui/site.test.js"));
+    succeeded(test.env("SITE", site)).await
 }
 
 pub async fn sign_in() -> Result<()> {
@@ -86,12 +94,17 @@ pub async fn screenshot() -> Result<()> {
 
 /// Returns a Node.js command with the environment that `e2e/ui/support.js` expects.
 async fn node(flags: &[&str]) -> Result<Command> {
+    let mut node = with_browser(flags).await?;
+    node.env("TASKSTORE", cargo::compile(&[NODE]).await?.join(NODE));
+    Ok(node)
+}
+
+/// Returns a Node.js command that can drive Chromium.
+async fn with_browser(flags: &[&str]) -> Result<Command> {
     host::ensure_packages(&[("chromium", "chromium"), ("nodejs", "node"), ("npm", "npm")]).await?;
     let libraries = tools::browser_libraries().await?;
-    let store = cargo::compile(&[NODE]).await?.join(NODE);
     let mut node = program("node", flags);
     node.env("NODE_PATH", libraries)
-        .env("TASKSTORE", store)
         .env("CHROMIUM", find("chromium").context("chromium is missing")?);
     Ok(node)
 }

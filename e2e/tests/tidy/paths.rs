@@ -14,6 +14,20 @@ fn links_in_the_manual_lead_to_existing_files_and_headings() {
     });
 }
 
+/// The site's table of contents is derived from this list, so a page that it lacks would not be published.
+#[test]
+fn the_index_lists_every_page_once() {
+    let index = read(&root().join("docs/README.md"));
+    let items = prose(&index).filter(|line| line.trim_start().starts_with("- ["));
+    let links = items.filter_map(|item| item.split_once("](")?.1.split(')').next());
+    let listed = Vec::from_iter(links.map(|link| root().join("docs").join(link)));
+    for page in pages().iter().filter(|page| !page.ends_with("README.md")) {
+        let count = listed.iter().filter(|listed| *listed == page).count();
+        let page = page.display();
+        assert_eq!(count, 1, "one item in docs/README.md must link to {page}");
+    }
+}
+
 /// A path starts at the root, with two exceptions. In a table row it may be in or beside another path of that row, and
 /// a Rust file may be named by the end of its path.
 #[test]
@@ -70,18 +84,22 @@ fn every_alert_links_to_its_own_runbook() {
 
 /// Fails with everything that `missing` returns for a page and a line outside its code blocks.
 fn check_lines(missing: impl for<'a> Fn(&Path, &'a str) -> Vec<&'a str>) {
-    let docs = fs::read_dir(root().join("docs")).expect("there are pages");
-    let mut pages: Vec<PathBuf> = docs.flatten().map(|page| page.path()).collect();
-    pages.retain(|page| page.extension().is_some_and(|end| end == "md"));
-    pages.push(root().join("README.md"));
     let mut found = Vec::new();
-    for page in pages {
+    for page in pages() {
         for line in prose(&read(&page)) {
             let missing = missing(&page, line).into_iter();
             found.extend(missing.map(|name| format!("{}: {name}", page.display())));
         }
     }
     assert!(found.is_empty(), "not found:\n{}", found.join("\n"));
+}
+
+fn pages() -> Vec<PathBuf> {
+    let docs = fs::read_dir(root().join("docs")).expect("there are pages");
+    let mut pages: Vec<PathBuf> = docs.flatten().map(|page| page.path()).collect();
+    pages.retain(|page| page.extension().is_some_and(|end| end == "md"));
+    pages.push(root().join("README.md"));
+    pages
 }
 
 fn prose(page: &str) -> impl Iterator<Item = &str> {
