@@ -387,8 +387,8 @@ pub struct Storage {
     #[serde(default)]
     pub access_mode: AccessMode,
 
-    /// Disk space reserved for each member's Raft log, at least 256Mi. Defaults to 1Gi. Immutable once the store is
-    /// initialized.
+    /// Disk space reserved for each member's Raft log at first, at least 256Mi. The log grows with a large store.
+    /// Defaults to 1Gi. Immutable once the store is initialized.
     #[serde(default = "default_log_budget")]
     pub log_budget: Quantity,
 

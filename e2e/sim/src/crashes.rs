@@ -1,10 +1,10 @@
 //! A run in which members crash at every kind of file step. The store starts with one member, whose disk has the only
-//! copy. Two more then join by snapshot, a follower catches up by a delta, and at last the disks fill up.
+//! copy. Two more then join by snapshot, the logs grow, a follower catches up by a delta, and at last the disks fill up.
 
 use std::time::Duration;
 
 use serde_json::json;
-use taskstore_api::{CallError, TaskStoreClient, v1};
+use taskstore_api::{CallError, Records, TaskStoreClient, v1};
 use tokio::time::sleep;
 
 use crate::checks::{self, Invariant, Violation};
@@ -15,7 +15,7 @@ use crate::kubernetes::Hardware;
 use crate::pick;
 use crate::run::fail;
 use crate::scenario::RECOVERY_TIMEOUT;
-use crate::steady_load::{CREATES_PER_SECOND, Producer, QUEUE, bootstrap};
+use crate::steady_load::{CREATES_PER_SECOND, PAYLOAD_BYTES, Producer, QUEUE, bootstrap};
 use crate::store::Store;
 use crate::timeline::say;
 use crate::workload::NAMESPACES;
@@ -58,6 +58,9 @@ async fn go_through_phases(faults: &Faults, producer: &Producer) -> Result<(), V
     say!("two members join");
     store.edit(json!({"replicas": 3}));
     settle(store).await?;
+    say!("the state outgrows the log");
+    fill_memory(store).await;
+    settle(store).await?;
     say!("a follower falls behind");
     let follower = &store.nodes()[1..2];
     faults.power_cycle(follower, producer.fill(1)).await;
@@ -65,6 +68,17 @@ async fn go_through_phases(faults: &Faults, producer: &Producer) -> Result<(), V
     settle(store).await?;
     faults.hit(Fault::DiskFull, store.nodes(), CALM_FOR).await;
     settle(store).await
+}
+
+/// Writes records as large as the log together, as far as the memory budget allows.
+async fn fill_memory(store: &Store) {
+    let endpoints = store.endpoints().expect("a ready store has a CA");
+    let client = TaskStoreClient::connect(&endpoints).expect("the endpoints are valid");
+    let records = Records::new(client, NAMESPACES[1]);
+    let value = "x".repeat(PAYLOAD_BYTES as usize);
+    for number in 0..limits::LOG_BUDGET_BYTES_MIN / PAYLOAD_BYTES {
+        let _ = records.put(&number.to_string(), &value).await;
+    }
 }
 
 /// Waits until no step is left to crash at, and all members have recovered.

@@ -45,6 +45,7 @@ pub enum Milestone {
     OlderCheckpointReleased,
     NoSpace,
     LogFull,
+    LogGrown,
     RejectedByBudget,
     RejectedByQuota,
     RejectedWithoutQuorum,

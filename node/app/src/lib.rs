@@ -37,8 +37,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::apply_monitor::ApplyMonitor;
 use self::background::{
-    access, capacity, disk_usage, disk_watchdog, fence, lagging_leader, lost_log, oidc_keys,
-    reload, removal, stalled_leader,
+    access, capacity, disk_usage, disk_watchdog, fence, lagging_leader, log_growth, lost_log,
+    oidc_keys, reload, removal, stalled_leader,
 };
 use self::disk::Opened;
 use self::ports::Ports;
@@ -242,6 +242,7 @@ async fn run_lifecycle(
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
     let stalled_leader = tokio::spawn(stalled_leader::run(running.clone()));
+    let log_growth = tokio::spawn(log_growth::run(running.clone()));
     let probe = disk_watchdog::probe_while_idle(member.watchdog.clone(), opened.home.clone());
     let probe = tokio::spawn(probe);
     let disk_usage = tokio::spawn(disk_usage::run(
@@ -273,6 +274,7 @@ async fn run_lifecycle(
     fence.abort();
     lagging_leader.abort();
     stalled_leader.abort();
+    log_growth.abort();
     probe.abort();
     let (closed, raft_ended) = (CancellationToken::new(), CancellationToken::new());
     let shipping = tokio::spawn(member.shipping.finish(

@@ -6,7 +6,7 @@ mod buffers;
 pub mod legacy;
 mod memory;
 
-pub use self::budgets::{memory_budget_bytes, storage_budget_bytes};
+pub use self::budgets::{grown_log_bytes, memory_budget_bytes, storage_budget_bytes};
 pub use self::buffers::BufferPlan;
 pub use self::memory::{MEMORY_LIMIT_BYTES_MAX, MemoryPlan};
 /// Limits of single fields, generated from the `.proto` files.

@@ -159,4 +159,5 @@ features! {
     10 WorkflowStatus        "Responses have a workflow's status, and say what an action left of a workflow.";
     10 PinnedGroupPeriods    "A group's own rate limit keeps its period. Before, it followed changes of the queue's.";
     10 ExtraAudiences        "An OIDC provider can have several audiences.";
+    10 GrowingLog            "A member lengthens its log's files as the store grows. Before, their size was fixed.";
 }

@@ -279,6 +279,11 @@ impl StoreDir {
         self.change(|stamp| stamp.is_fenced = is_fenced)
     }
 
+    /// Records the log's new size, which its files must already have durably.
+    pub(crate) fn mark_log_grown(&self, log: Geometry) -> io::Result<()> {
+        self.change(|stamp| stamp.log = log)
+    }
+
     /// Durably raises the feature level, which never decreases. Call this before writing data that requires the level.
     pub fn raise_feature_level(&self, level: Level) -> io::Result<()> {
         self.change(|stamp| stamp.feature_level = stamp.feature_level.max(level))

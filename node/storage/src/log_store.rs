@@ -17,9 +17,11 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::background::{OnPanic, blocking};
+use super::identity::StoreDir;
 use super::log::budget::Budget;
 use super::log::disk::{Disk, SystemDisk};
 use super::log::erasure::{CHUNK_SECTORS, Chunk};
+use super::log::growth::GrowthError;
 use super::log::queue::{Done, Item, QueuedEntry, Shared, State};
 use super::log::read::read_plan;
 use super::log::recovery::Recovered;
@@ -145,7 +147,8 @@ impl<D: Disk> LogStore<D> {
             let _guard = guard;
             writer.run()
         })?;
-        let budget = Arc::new(Budget::new(shared.clone(), segments.geometry()));
+        let measured = segments.clone();
+        let budget = Arc::new(Budget::new(shared.clone(), move || measured.geometry()));
         let owner = Owner {
             shared,
             segments,
@@ -254,6 +257,33 @@ impl<D: Disk> LogStore<D> {
             }
         }
         Ok(end)
+    }
+
+    /// Lengthens the log to at most `budget_bytes`, and records that in the stamp. After an error, it keeps its size.
+    /// Calls must not overlap, and earlier versions cannot open a log whose growth was interrupted.
+    pub async fn grow(&self, home: &StoreDir, budget_bytes: u64) -> io::Result<()> {
+        let (segments, fatal) = (self.owner.segments.clone(), self.owner.fatal.clone());
+        let (to, home) = (segments.geometry().grown_to(budget_bytes), home.clone());
+        blocking(
+            move || match segments.grow(to, || home.mark_log_grown(to)) {
+                Ok(()) => Ok(()),
+                Err(GrowthError::NotReserved(error)) => Err(error),
+                Err(GrowthError::NotDurable(error)) => {
+                    fatal("log growth", &error);
+                    Err(error)
+                }
+            },
+        )
+        .await
+    }
+
+    /// If the previous process stopped during `grow`, frees what that reserved and returns true.
+    pub async fn abandon_growth(&self) -> io::Result<bool> {
+        let segments = self.owner.segments.clone();
+        if !segments.has_unfinished_growth() {
+            return Ok(false);
+        }
+        blocking(move || segments.trim().map(|()| true)).await
     }
 
     /// Whether entries were purged. Only a snapshot still has their effects.

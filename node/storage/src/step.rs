@@ -78,6 +78,12 @@ steps! {
     StaleSectorsSync,
     LogMarkWrite,
     LogMarkSync,
+    // Growth of the log.
+    GrowthOpen,
+    GrowthReserve,
+    GrowthSync,
+    TrimOpen,
+    TrimResize,
     // Opening the snapshot directory.
     SnapshotsOpen,
     SnapshotsOpenSync,

@@ -440,3 +440,22 @@ async fn a_new_segment_is_zeroed_for_small_frames_but_not_for_large_ones() {
         assert_eq!(last, [expected], "entries of {entry_bytes} bytes");
     }
 }
+
+#[tokio::test]
+async fn a_segment_may_be_longer_than_the_stamp_says_only_by_zeros() {
+    let (_root, home) = formatted();
+    let path = home.log_directory().join("segment-0003");
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    let bytes = u64::from(GEOMETRY.segment_bytes);
+    file.write_all_at(&[1], 3 * bytes).unwrap();
+    let opened = start(&home, &identity(), FoundOnDisk::default(), options(1)).await;
+    assert!(matches!(opened, Err(StartError::Damaged(_))));
+
+    file.write_all_at(&[0], 3 * bytes).unwrap();
+    for was_interrupted in [true, false] {
+        let log = started(&home, FoundOnDisk::default()).await.log;
+        assert_eq!(log.abandon_growth().await.unwrap(), was_interrupted);
+        assert_eq!(log.disk().unwrap().budget_bytes, GEOMETRY.budget_bytes());
+        assert_eq!(file.metadata().unwrap().len(), bytes);
+    }
+}

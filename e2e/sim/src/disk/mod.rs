@@ -185,6 +185,7 @@ impl Volume {
                 self.state().snapshots_received += 1;
                 reach(Milestone::SnapshotReceived);
             }
+            Step::GrowthSync => reach(Milestone::LogGrown),
             Step::PayloadsLink => reach(Milestone::PayloadFileLinked),
             Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             Step::PayloadsExtend | Step::PayloadsRepair => self.expect_damage(operation.path()),

@@ -79,7 +79,7 @@ pub struct MemberArgs {
     /// Let a standby take over from the restored or rewritten store, through the bucket in this JSON object.
     #[arg(long, value_name = "JSON", requires = "new_incarnation")]
     pub allow_takeover: Option<restore::DestinationSpec>,
-    /// Disk space in bytes to reserve for the log when the volume is formatted.
+    /// Disk space in bytes to reserve for the log when the volume is formatted. The log grows with a large store.
     #[arg(long, default_value_t = LOG_BUDGET_BYTES)]
     pub log_budget_bytes: u64,
     /// Leader heartbeat interval.

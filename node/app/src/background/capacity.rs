@@ -8,7 +8,7 @@ use storage::log_store::LogStore;
 
 pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resources> + use<> {
     let memory_limit_bytes = memory_limit(config);
-    // An existing log keeps the size that it was created with.
+    // An existing log ignores the flag. If it grows later, that does not change the budget.
     let log_bytes = log
         .disk()
         .map_or(config.log_budget_bytes, |disk| disk.budget_bytes);

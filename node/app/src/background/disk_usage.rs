@@ -10,6 +10,10 @@ use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A disk is low once less than this part of it is free above the high-water mark.
+const SPARE_PART_LOW: u64 = 8;
+/// The mark moves with the log, so a low disk needs more room before it counts as fine again.
+pub(super) const SPARE_PART_RECOVERED: u64 = 6;
 
 pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
@@ -26,8 +30,12 @@ pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
                     .health
                     .note_disk(disk, is_stuck || spare_bytes.is_none());
                 let size_bytes = volume_bytes(&member.config.data_dir).unwrap_or(0);
-                // The mark moves with the log, so a low disk needs more room before it counts as fine again.
-                is_low = spare_bytes.unwrap_or(0) < size_bytes / if is_low { 6 } else { 8 };
+                let part = if is_low {
+                    SPARE_PART_RECOVERED
+                } else {
+                    SPARE_PART_LOW
+                };
+                is_low = spare_bytes.unwrap_or(0) < size_bytes / part;
                 member
                     .health
                     .set_low_disk_bytes(if is_low { size_bytes } else { 0 });

@@ -35,6 +35,7 @@ pub async fn run_all() -> Report {
         probes,
         load,
         log_erasure,
+        log_growth,
         votes_and_truncations,
         cuts_on_a_bad_disk,
         compaction,
@@ -146,6 +147,45 @@ async fn log_erasure(rig: &Rig, report: &mut Report) {
     }
     member.stop();
     assert!(recorder.times(Step::StaleSectorsSync) > GEOMETRY.segments as usize);
+    test.finish(report).await;
+}
+
+/// A wrapped ring grows while entries are appended. At first, the disk is full.
+async fn log_growth(rig: &Rig, report: &mut Report) {
+    let mut test = CrashTest::formatted(rig, "log growth");
+    let mut member = test.start().await;
+    let mut next = 0;
+    let mut fill = async |member: &mut Driver, entries| {
+        member.agree(rig.history.slice(next..next + entries)).await;
+        next += entries;
+        member.cut().await.unwrap();
+        member.purge(rig.history.id(next - 1)).await;
+    };
+    for _ in 0..=GEOMETRY.segments {
+        fill(&mut member, 3).await;
+        member.disk.log.end_segment().await.unwrap();
+    }
+    assert!(member.disk.log.generations().end > GEOMETRY.segments + 1);
+    let recorder = test.watch();
+    let (log, home) = (member.disk.log.clone(), member.disk.home.clone());
+    let doubled = 2 * GEOMETRY.budget_bytes();
+    for step in [Step::GrowthOpen, Step::GrowthReserve] {
+        recorder.fail_once(step, io::ErrorKind::StorageFull);
+        log.grow(&home, doubled).await.unwrap_err();
+        assert_eq!(log.disk().unwrap().budget_bytes, GEOMETRY.budget_bytes());
+    }
+    let (grown, ()) = tokio::join!(log.grow(&home, doubled), fill(&mut member, 3));
+    grown.unwrap();
+    let generation = log.generations().end;
+    while log.disk().unwrap().used_bytes <= GEOMETRY.segment_bytes.into() {
+        fill(&mut member, 8).await;
+    }
+    assert_eq!(log.generations().end, generation, "the new space is used");
+    member.stop();
+    drop((log, home));
+    let member = test.start().await;
+    assert_eq!(member.disk.log.disk().unwrap().budget_bytes, doubled);
+    member.stop();
     test.finish(report).await;
 }
 

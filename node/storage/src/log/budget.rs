@@ -27,7 +27,7 @@ const OTHER_FRAMES_BYTES: u64 = 16 << 10;
 
 pub struct Budget {
     shared: Arc<Shared>,
-    geometry: Geometry,
+    geometry: Box<dyn Fn() -> Geometry + Send + Sync>,
     bytes_per_second: AtomicU64,
     catch_up_bytes_per_second: AtomicU64,
     admitted_bytes: AtomicU64,
@@ -42,14 +42,17 @@ struct LeakyBucket {
 }
 
 impl Budget {
-    pub fn new(shared: Arc<Shared>, geometry: Geometry) -> Budget {
+    pub fn new(
+        shared: Arc<Shared>,
+        geometry: impl Fn() -> Geometry + Send + Sync + 'static,
+    ) -> Budget {
         let empty = LeakyBucket {
             bytes: 0.0,
             at: Instant::now(),
         };
         Budget {
             shared,
-            geometry,
+            geometry: Box::new(geometry),
             bytes_per_second: AtomicU64::new(UNLIMITED),
             catch_up_bytes_per_second: AtomicU64::new(UNLIMITED),
             admitted_bytes: AtomicU64::new(0),
@@ -59,23 +62,24 @@ impl Budget {
     }
 
     pub fn usable_bytes(&self) -> u64 {
-        self.geometry.usable_bytes()
+        (self.geometry)().usable_bytes()
     }
 
     /// How many bytes of the log creates may fill.
     pub fn creates_bytes_max(&self) -> u64 {
-        let largest = worst_case_bytes(self.geometry.entry_bytes_max());
-        let usable = self.geometry.usable_bytes().saturating_sub(largest);
+        let geometry = (self.geometry)();
+        let largest = worst_case_bytes(geometry.entry_bytes_max());
+        let usable = geometry.usable_bytes().saturating_sub(largest);
         usable / 100 * LOG_CREATES_PERCENT_MAX
     }
 
     /// Whether entries of this size fit after those already queued. If an entry does not fit, the writer exits the
     /// process.
     pub fn has_room(&self, bytes: usize) -> bool {
-        let log = self.shared.lock();
-        let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
+        let (log, geometry) = (self.shared.lock(), (self.geometry)());
+        let (used, waiting) = (log.head.used_bytes(geometry), log.waiting_bytes);
         drop(log);
-        let has_room = fits(self.geometry, used, waiting + bytes);
+        let has_room = fits(geometry, used, waiting + bytes);
         if !has_room {
             tracing::trace!(target: crate::LOG_FULL, used, bytes);
         }

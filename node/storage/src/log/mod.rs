@@ -11,6 +11,7 @@ pub mod budget;
 pub mod disk;
 pub mod erasure;
 pub mod frame;
+pub mod growth;
 pub mod index;
 pub mod queue;
 pub mod read;
@@ -28,7 +29,9 @@ use super::types::LogId;
 use limits::{ENTRY_BYTES_MAX, LOG_SEGMENT_MIB_MAX, LOG_SEGMENT_MIB_MIN, scaled};
 use sector::SECTOR_BYTES;
 
-/// The number and size of the log's files. Both are fixed when the volume is formatted.
+const PAGE_BYTES: u32 = 4 << 10;
+
+/// The number and size of the log's files. Their number is fixed when the volume is formatted, and they only grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Geometry {
     pub segment_bytes: u32,
@@ -45,6 +48,15 @@ impl Geometry {
         Geometry {
             segment_bytes: (mib * MIB) as u32,
             segments: segments as u32,
+        }
+    }
+
+    /// The same number of segments, lengthened to fill at most this budget.
+    pub fn grown_to(self, budget_bytes: u64) -> Geometry {
+        let bytes = (budget_bytes / u64::from(self.segments)).min(u32::MAX.into()) as u32;
+        Geometry {
+            segment_bytes: (bytes - bytes % PAGE_BYTES).max(self.segment_bytes),
+            ..self
         }
     }
 

@@ -9,9 +9,11 @@
 
 use std::fs::OpenOptions;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::disk::{Disk, SegmentFile};
 use super::sector::{SECTOR_BYTES, Sector, classify};
@@ -35,7 +37,10 @@ pub struct Segments<D> {
     /// The segments, followed by the mark file.
     files: Vec<SegmentFile>,
     directory: PathBuf,
-    geometry: Geometry,
+    /// Raised by `growth` while the log is in use.
+    pub(super) segment_bytes: AtomicU32,
+    /// Whether a file was longer than the stamp says when the log was opened.
+    pub(super) has_unfinished_growth: bool,
     pub salt: u32,
     disk: D,
 }
@@ -118,6 +123,18 @@ fn read_at(file: &SegmentFile, into: &mut [u8], offset_bytes: u64) -> Result<(),
     read.map_err(|error| LogError::of_read("it", error))
 }
 
+fn is_zeroed(file: &SegmentFile, range: Range<u64>) -> Result<bool, LogError> {
+    let (zeros, mut found) = (vec![0; ZERO_CHUNK_BYTES], vec![0; ZERO_CHUNK_BYTES]);
+    for at in range.clone().step_by(ZERO_CHUNK_BYTES) {
+        let bytes = (range.end - at).min(ZERO_CHUNK_BYTES as u64) as usize;
+        read_at(file, &mut found[..bytes], at)?;
+        if found[..bytes] != zeros[..bytes] {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 fn zero_file(
     mut write: impl FnMut(&[u8], u64) -> io::Result<()>,
     segment_bytes: u32,
@@ -132,7 +149,7 @@ fn zero_file(
 
 impl<D: Disk> Segments<D> {
     /// Opens all files and drops their cached pages, so that reads come from the disk. A missing file, an
-    /// extra file or a wrong size is damage.
+    /// extra file or a wrong size is damage, except for the zeros that an interrupted growth appended.
     pub fn open(
         directory: &Path,
         geometry: Geometry,
@@ -155,21 +172,25 @@ impl<D: Disk> Segments<D> {
             bail_damage!("{} is not a log file", extra.display());
         }
         let mut files = Vec::with_capacity(expected.len());
+        let mut has_unfinished_growth = false;
         for (slot, path) in expected.iter().enumerate() {
             let file = OpenOptions::new().read(true).write(true).open(path)?;
             let bytes = file.metadata()?.len();
-            let should = match slot == geometry.segments as usize {
-                true => MARK_BYTES,
-                false => geometry.segment_bytes.into(),
-            };
-            if bytes != should {
-                bail_damage!("{} has {bytes} bytes, expected {should}", path.display());
-            }
             let file = SegmentFile {
                 slot: slot as u32,
                 path: path.clone(),
                 file,
             };
+            let is_mark = slot == geometry.segments as usize;
+            let should = match is_mark {
+                true => MARK_BYTES,
+                false => geometry.segment_bytes.into(),
+            };
+            if bytes > should && !is_mark && is_zeroed(&file, should..bytes)? {
+                has_unfinished_growth = true;
+            } else if bytes != should {
+                bail_damage!("{} has {bytes} bytes, expected {should}", path.display());
+            }
             run_step(Step::LogDropCache, FileOp::Sync(path), || {
                 disk.drop_cache(&file)
             })?;
@@ -178,18 +199,28 @@ impl<D: Disk> Segments<D> {
         Ok(Segments {
             files,
             directory: directory.into(),
-            geometry,
+            segment_bytes: geometry.segment_bytes.into(),
+            has_unfinished_growth,
             salt,
             disk,
         })
     }
 
     pub fn geometry(&self) -> Geometry {
-        self.geometry
+        Geometry {
+            segment_bytes: self.segment_bytes.load(Ordering::Acquire),
+            segments: self.files.len() as u32 - 1,
+        }
+    }
+
+    /// The paths of the segments, without the mark file.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
+        let segments = &self.files[..self.geometry().segments as usize];
+        segments.iter().map(|file| file.path.as_path())
     }
 
     pub fn slot_of(&self, generation: u32) -> u32 {
-        (generation - 1) % self.geometry.segments
+        (generation - 1) % self.geometry().segments
     }
 
     fn file(&self, generation: u32) -> &SegmentFile {
@@ -247,7 +278,7 @@ impl<D: Disk> Segments<D> {
             pace(zeros.len());
             self.write_at(Step::NextSegmentZero, file, zeros, at)
         };
-        zero_file(write, self.geometry.segment_bytes)?;
+        zero_file(write, self.geometry().segment_bytes)?;
         sync()
     }
 
@@ -258,7 +289,7 @@ impl<D: Disk> Segments<D> {
 
     /// Durably records that this frame is synced. `mark` is a one-sector frame.
     pub fn write_mark(&self, sequence: u64, mark: &[u8]) -> io::Result<()> {
-        let file = &self.files[self.geometry.segments as usize];
+        let file = &self.files[self.geometry().segments as usize];
         let offset = sequence % 2 * (MARK_BYTES / 2);
         self.write_at(Step::LogMarkWrite, file, mark, offset)?;
         self.sync_file(Step::LogMarkSync, file)
@@ -266,7 +297,7 @@ impl<D: Disk> Segments<D> {
 
     /// Returns the last frame that was marked, or 0 if there is none.
     pub fn read_mark(&self) -> Result<u64, LogError> {
-        let file = &self.files[self.geometry.segments as usize];
+        let file = &self.files[self.geometry().segments as usize];
         let mut newest = 0;
         for half in 0..2 {
             let mut sector = [0; SECTOR_BYTES];
@@ -315,7 +346,7 @@ impl<'a, D: Disk> Window<'a, D> {
 
     /// Returns up to `count` sectors from `at`, fewer at the segment's end.
     pub fn sectors(&mut self, at: usize, count: usize) -> Result<&[u8], LogError> {
-        let end = self.segments.geometry.sectors();
+        let end = self.segments.geometry().sectors();
         let count = count.min(end - at);
         let buffered = self.bytes.len() / SECTOR_BYTES;
         if at < self.first || at + count > self.first + buffered {

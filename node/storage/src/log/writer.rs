@@ -24,7 +24,7 @@ use crate::pacing;
 use crate::step::Step;
 use crate::types::{LogId, Vote};
 use crate::watchdog::{Call, SLOW_SYNC};
-use limits::FRAME_BYTES_MAX;
+use limits::{FRAME_BYTES_MAX, LOG_SEGMENT_MIB_MAX};
 
 const PAGE_SECTORS: usize = 8;
 /// The smallest commit of ext4's journal has three pages.
@@ -113,8 +113,8 @@ impl<D: Disk> Writer<D> {
     }
 
     pub fn run(mut self) {
-        let sectors = self.segments.geometry().sectors();
         loop {
+            let sectors = self.segments.geometry().sectors();
             let (left, whole) = (room_bytes(sectors - self.head.sector), room_bytes(sectors));
             let Some(mut batch) = self.shared.next_batch(left, whole, self.head.is_carried) else {
                 break;
@@ -252,9 +252,11 @@ impl<D: Disk> Writer<D> {
     }
 
     /// A sync of blocks that are only reserved also writes metadata. Zeros avoid that, but write more than they save if
-    /// frames are large.
+    /// frames are large. `roll` would wait too long for the zeros of a grown segment.
     fn is_worth_zeroing(&self, generation: u32) -> bool {
-        self.is_first_use(generation) && self.frame_sectors_mean < METADATA_SECTORS
+        let is_grown =
+            u64::from(self.segments.geometry().segment_bytes) > LOG_SEGMENT_MIB_MAX << 20;
+        self.is_first_use(generation) && !is_grown && self.frame_sectors_mean < METADATA_SECTORS
     }
 
     fn mark(&mut self) -> io::Result<()> {
