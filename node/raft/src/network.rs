@@ -62,6 +62,7 @@ impl<S: SnapshotData> NetworkFactory<S> {
             is_heartbeat,
             data: PhantomData,
             retries: None,
+            may_checkpoint: true,
         }
     }
 }
@@ -74,6 +75,8 @@ pub struct Network<S> {
     data: PhantomData<fn() -> S>,
     /// Backoff for reopening the append stream. `None` while it is open.
     retries: Option<Box<dyn Iterator<Item = Duration> + Send + Sync>>,
+    /// openraft creates a client for each snapshot round. One checkpoint per round keeps retries from starving it.
+    may_checkpoint: bool,
 }
 
 impl<S: SnapshotData> RaftNetworkFactory<C> for NetworkFactory<S> {
@@ -264,13 +267,19 @@ impl<S: SnapshotData> NetSnapshot<C> for Network<S> {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, snapshot.snapshot);
+        let sending = snapshot::send(
+            &self.peer.link,
+            &vote,
+            &snapshot.meta,
+            snapshot.snapshot,
+            &mut self.may_checkpoint,
+        );
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(SendError::Timeout(after)) => Err(self.timeout(RPCTypes::InstallSnapshot, after).into()),
-                Err(SendError::Frame(error)) => Err(NetworkError::new(&error).into()),
+                Err(error @ (SendError::Frame(_) | SendError::Superseded)) => Err(NetworkError::new(&error).into()),
                 Err(error @ (SendError::Dial(_) | SendError::Read(_) | SendError::Rejected(_))) => {
                     Err(Unreachable::new(&error).into())
                 }

@@ -16,15 +16,17 @@
 //! remaining space lasts until it is written.
 //!
 //! A cleanup reclaims payload files even if the log does not grow: every hour, and sooner on a nearly full disk.
-//! `erasure` limits the age of the retained log and snapshots.
+//! `erasure` limits the age of the retained log and snapshots, and `transfers` asks for a snapshot before a catch-up.
 
 mod erasure;
 mod holds;
 mod policy;
+mod transfers;
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::future::select;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
@@ -32,6 +34,7 @@ use self::erasure::Erasure;
 pub use self::holds::LogHold;
 use self::holds::LogHolds;
 use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_index};
+use self::transfers::Transfers;
 use crate::clock::now_ms;
 use crate::metrics::Metrics;
 use limits::CLEANUP_INTERVAL_MS;
@@ -54,6 +57,7 @@ const URGENT_CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The newest snapshot, which is an existing one if nothing has been applied since.
 type SnapshotResult = Result<SnapshotHandle, SnapshotError>;
+type SnapshotRequest = oneshot::Sender<SnapshotResult>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -67,7 +71,7 @@ pub enum SnapshotError {
 
 #[derive(Clone)]
 pub struct Snapshots {
-    requests: mpsc::Sender<oneshot::Sender<SnapshotResult>>,
+    requests: mpsc::Sender<SnapshotRequest>,
     holds: LogHolds,
 }
 
@@ -81,9 +85,19 @@ impl Snapshots {
         metrics: Arc<Metrics>,
     ) -> Snapshots {
         let (requests, incoming) = mpsc::channel(1);
+        let transfers = Transfers {
+            consensus: consensus.clone(),
+            store: store.clone(),
+            log: log.clone(),
+            peers: peers.clone(),
+            job: requests.downgrade(),
+        };
+        let transfers = Box::pin(transfers.serve(peers.checkpoints().requests()));
         let job = Job::new(consensus, store, log, peers, metrics);
         let holds = job.holds.clone();
-        tokio::spawn(job.run(incoming));
+        tokio::spawn(async move {
+            select(Box::pin(job.run(incoming)), transfers).await;
+        });
         Snapshots { requests, holds }
     }
 
@@ -93,13 +107,14 @@ impl Snapshots {
 
     /// Takes a snapshot now, and returns once it is durable.
     pub async fn take_now(&self) -> SnapshotResult {
-        let (reply, snapshot) = oneshot::channel();
-        self.requests
-            .send(reply)
-            .await
-            .map_err(|_| SnapshotError::Stopping)?;
-        snapshot.await.map_err(|_| SnapshotError::Stopping)?
+        take(&self.requests).await
     }
+}
+
+async fn take(job: &mpsc::Sender<SnapshotRequest>) -> SnapshotResult {
+    let (reply, snapshot) = oneshot::channel();
+    job.send(reply).await.map_err(|_| SnapshotError::Stopping)?;
+    snapshot.await.map_err(|_| SnapshotError::Stopping)?
 }
 
 struct Job {
@@ -169,7 +184,7 @@ impl Job {
         }
     }
 
-    async fn run(mut self, mut incoming: mpsc::Receiver<oneshot::Sender<SnapshotResult>>) {
+    async fn run(mut self, mut incoming: mpsc::Receiver<SnapshotRequest>) {
         tokio::spawn(verify(self.store.clone()));
         tokio::spawn(scrub(Arc::downgrade(&self.store)));
         let mut trigger = CheckTrigger::at(&self.log);

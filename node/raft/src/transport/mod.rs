@@ -19,6 +19,7 @@
 pub mod addresses;
 pub mod append;
 pub(crate) mod append_stream;
+pub mod checkpoints;
 pub mod dial;
 pub mod frame;
 pub mod handshake;

@@ -11,6 +11,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 
 use super::addresses::Addresses;
+use super::checkpoints::Checkpoints;
 use super::dial::{DialError, Link};
 use super::frame::{self, Tag};
 use super::lagging::Lagging;
@@ -38,6 +39,7 @@ pub(super) struct Local {
     pub options: Options,
     pub addresses: Addresses,
     pub lagging: Lagging,
+    pub checkpoints: Checkpoints,
     events: broadcast::Sender<PeerEvent>,
 }
 
@@ -116,6 +118,7 @@ impl Peers {
             addresses: Addresses::new(options.names.clone()),
             options,
             lagging: Lagging::default(),
+            checkpoints: Checkpoints::default(),
             events: broadcast::channel(64).0,
         };
         Arc::new(Peers {
@@ -133,6 +136,10 @@ impl Peers {
 
     pub fn member(&self) -> &LocalMember {
         &self.local.member
+    }
+
+    pub fn checkpoints(&self) -> &Checkpoints {
+        &self.local.checkpoints
     }
 
     pub fn options(&self) -> &Options {
@@ -313,7 +320,7 @@ impl Peers {
 
     /// Waits for the first accepted heartbeat since startup, which proves that the log still has everything this member
     /// acknowledged to that leader.
-    pub(super) async fn wait_for_heartbeat(&self) {
+    pub async fn wait_for_heartbeat(&self) {
         let mut led_by = self.led_by();
         // The sender lives as long as `self`, so this does not fail.
         let _ = led_by.wait_for(Option::is_some).await;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Conn;
+use super::checkpoints::Side;
 use super::frame::{Frame, FrameError, Tag, decode};
 use super::inbox::{IncomingSnapshot, SnapshotSink, TransferLock};
 use super::peers::Peers;
@@ -78,7 +79,7 @@ async fn take_one<R: RaftHandler>(
 ) -> Result<Vote, NotTaken> {
     let (begin, arrived) = tokio::select! {
         biased;
-        arrived = transfer(conn, raft.sink(), turn, first) => arrived?,
+        arrived = transfer(conn, raft.sink(), peers, turn, first) => arrived?,
         // A partitioned sender would hold the lock until the idle timeout.
         () = peers.wait_for_other_leader(from) => return Err(local("the leader has changed")),
     };
@@ -106,6 +107,7 @@ async fn take_one<R: RaftHandler>(
 async fn transfer<K: SnapshotSink>(
     conn: &mut Conn,
     sink: &Arc<K>,
+    peers: &Peers,
     turn: &TransferLock,
     first: Frame,
 ) -> Result<(SnapshotBegin, IncomingSnapshot<K>), NotTaken> {
@@ -120,6 +122,7 @@ async fn transfer<K: SnapshotSink>(
         return Ok((begin, take_chunks(conn, incoming, offset).await?));
     }
     let turn = keep_alive_until(conn, turn.clone().lock_owned()).await?;
+    keep_alive_until(conn, peers.checkpoints().request(Side::Receiver)).await?;
     let opening = IncomingSnapshot::begin(sink, turn, |sink| Ok(sink.begin_delta()));
     let (incoming, after_seq) = keep_alive_until(conn, opening).await?.map_err(local)?;
     conn.writer

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Conn;
+use super::checkpoints::Side;
 use super::dial::{DialError, Link};
 use super::frame::{FrameError, Tag, encode};
 use super::lagging::Sending;
@@ -67,21 +68,29 @@ pub enum SendError {
     Read(io::Error),
     #[error("the receiver rejected the snapshot: {0}")]
     Rejected(String),
+    #[error("a newer snapshot has been taken")]
+    Superseded,
 }
 
 /// Sends a snapshot over its own connection, which ends with the transfer. Returns the receiver's vote once the
-/// snapshot is installed there.
+/// snapshot is installed there. `may_checkpoint` is used up once the receiver is reachable.
 pub(crate) async fn send(
     link: &Link,
     vote: &Vote,
     meta: &SnapshotMeta,
     data: impl SnapshotData,
+    may_checkpoint: &mut bool,
 ) -> Result<Vote, SendError> {
     let conn = link.dial(Lane::Snapshot).await?;
-    let (index, began) = (
-        meta.last_log_id.map_or(0, |last| last.index),
-        Instant::now(),
-    );
+    let index = meta.last_log_id.map_or(0, |last| last.index);
+    // openraft continues from the snapshot that it chose, so it must choose again.
+    if std::mem::take(may_checkpoint)
+        && data.has_deltas()
+        && link.local.checkpoints.request(Side::Sender).await > Some(index)
+    {
+        return Err(SendError::Superseded);
+    }
+    let began = Instant::now();
     let progress = link.local.lagging.sending(link.to, index);
     let sender = Sender {
         link,
@@ -98,7 +107,12 @@ pub(crate) async fn send(
             progress.failed(error.to_string());
             sleep(began.elapsed().min(BACKOFF_MAX)).await;
         }
-        Err(SendError::Frame(_) | SendError::Dial(_) | SendError::Timeout(_)) => {}
+        Err(
+            SendError::Frame(_)
+            | SendError::Dial(_)
+            | SendError::Timeout(_)
+            | SendError::Superseded,
+        ) => {}
     }
     sent
 }

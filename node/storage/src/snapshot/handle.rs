@@ -159,7 +159,7 @@ impl SnapshotHandle {
     }
 
     /// The size of the next file of this state that this member would write.
-    pub(super) fn next_bytes(&self) -> u64 {
+    pub fn next_bytes(&self) -> u64 {
         match self.content {
             Content::Snapshot(_) if self.header.meta.feature_level.has(Feature::Checkpoints) => {
                 self.bytes - self.header.payload_bytes
