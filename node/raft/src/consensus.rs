@@ -1,20 +1,20 @@
 //! The service's interface to Raft: proposals, linearizable reads, leadership and membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::{ClientWriteError, RaftError};
-use openraft::impls::ProgressResponder;
+use openraft::errors::RaftError;
 use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::liveness::Liveness;
 use super::membership::{self, Change, ChangeError, Guard};
+pub use super::proposal::ProposeError;
+use super::proposal::{Done, Proposal};
 pub use super::role::{Role, ServerMetrics};
 use super::transport::peers::Peers;
 use super::{read, role, view};
@@ -22,7 +22,7 @@ use storage::log::budget::Budget;
 use storage::log::disk::Disk;
 use storage::log_store::LogStore;
 pub use storage::machine::Raft;
-use storage::types::{EntryBytes, LogId, MemberId, MemberName, Outcomes, TypeConfig};
+use storage::types::{EntryBytes, LogId, MemberId, MemberName, TypeConfig};
 
 /// All of the engine's metrics. They change several times per entry.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
@@ -33,15 +33,6 @@ const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the engine may take to register a new snapshot.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why a proposal has no outcome.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ProposeError {
-    /// Nothing was appended, so the command can safely be sent to another member.
-    NotLeader,
-    /// The entry was appended and may or may not be committed.
-    Unknown(String),
-}
-
 /// Why leadership cannot be transferred.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoSuccessor {
@@ -50,15 +41,11 @@ pub enum NoSuccessor {
     Never(String),
 }
 
-pub struct EngineWatch<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static>(
-    WatchReceiverOf<TypeConfig, T>,
-);
-pub type MetricsWatch = EngineWatch<RaftMetrics>;
-pub type ServerMetricsWatch = EngineWatch<ServerMetrics>;
+pub struct MetricsWatch(WatchReceiverOf<TypeConfig, RaftMetrics>);
 
-impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> EngineWatch<T> {
+impl MetricsWatch {
     /// Returns the current value and marks it as seen.
-    pub fn current(&mut self) -> T {
+    pub fn current(&mut self) -> RaftMetrics {
         self.0.borrow_and_update().clone()
     }
 
@@ -68,10 +55,24 @@ impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> Engin
     }
 }
 
+/// Like `MetricsWatch`.
+pub struct ServerMetricsWatch(watch::Receiver<ServerMetrics>);
+
+impl ServerMetricsWatch {
+    pub fn current(&mut self) -> ServerMetrics {
+        self.0.borrow_and_update().clone()
+    }
+
+    pub async fn changed(&mut self) -> bool {
+        self.0.changed().await.is_ok()
+    }
+}
+
 #[derive(Clone)]
 pub struct Consensus {
     raft: Raft,
     role: watch::Receiver<Role>,
+    server: watch::Receiver<ServerMetrics>,
     budget: Arc<Budget>,
     liveness: Arc<Liveness>,
 }
@@ -80,7 +81,9 @@ impl Consensus {
     /// Wraps an engine that runs on this log, and tracks its role.
     pub fn new<D: Disk>(raft: Raft, log: &LogStore<D>, peers: &Arc<Peers>) -> Consensus {
         let (sender, role) = watch::channel(Role::Follows { leader: None });
-        tokio::spawn(role::follow(raft.clone(), peers.newest_leader(), sender));
+        let (server_sender, server) = watch::channel(role::settled(&mut raft.server_metrics()));
+        let heard = peers.newest_leader();
+        tokio::spawn(role::follow(raft.clone(), heard, sender, server_sender));
         Consensus {
             liveness: Liveness::start(
                 raft.clone(),
@@ -91,6 +94,7 @@ impl Consensus {
             budget: log.budget().clone(),
             raft,
             role,
+            server,
         }
     }
 
@@ -136,41 +140,31 @@ impl Consensus {
 
     /// Keep the watch across loop iterations, because a new one reports a change immediately.
     pub fn watch_metrics(&self) -> MetricsWatch {
-        EngineWatch(self.raft.metrics())
+        MetricsWatch(self.raft.metrics())
     }
 
     /// Watches the leader and the membership. Wakes far less often than `watch_metrics`.
     pub fn watch_server_metrics(&self) -> ServerMetricsWatch {
-        EngineWatch(self.raft.server_metrics())
+        ServerMetricsWatch(self.server.clone())
     }
 
     /// Appends an entry if this member is still the leader in `term`. Returns once the engine has accepted it, which
-    /// preserves the order of calls. The returned future yields the outcome.
-    pub async fn propose(
-        &self,
-        term: u64,
-        entry: EntryBytes,
-    ) -> Result<impl Future<Output = Result<Outcomes, ProposeError>> + Send + 'static, ProposeError>
-    {
-        let leader = self.raft.as_leader().map_err(|_| ProposeError::NotLeader)?;
-        if leader.term() != term {
-            return Err(ProposeError::NotLeader);
-        }
-        let (responder, outcome) = ProgressResponder::complete_only();
-        self.raft
+    /// preserves the order of calls. `done` is called exactly once, maybe by the state machine, so it must be quick.
+    pub async fn propose(&self, term: u64, entry: EntryBytes, done: impl Done) {
+        let leader = self.raft.as_leader().ok().filter(|it| it.term() == term);
+        let Some(leader) = leader else {
+            return done(Err(ProposeError::NotLeader));
+        };
+        let proposal = Proposal::new(done);
+        let written = self
+            .raft
             .write(entry)
             .with_leader(leader.to_committed_leader_id())
-            .responder(responder)
-            .await
-            .map_err(|_| ProposeError::NotLeader)?;
-        Ok(async move {
-            match outcome.await {
-                Ok(Ok(response)) => Ok(response.data),
-                Ok(Err(ClientWriteError::ForwardToLeader(_))) => Err(ProposeError::NotLeader),
-                Ok(Err(error)) => Err(ProposeError::Unknown(error.to_string())),
-                Err(_) => Err(ProposeError::Unknown("the member stopped".into())),
-            }
-        })
+            .responder(proposal.responder())
+            .await;
+        if written.is_err() {
+            proposal.finish(Err(ProposeError::NotLeader));
+        }
     }
 
     /// Returns once a quorum has confirmed this member's leadership and everything committed before the call is

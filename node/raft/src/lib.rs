@@ -25,6 +25,7 @@ pub mod loopback;
 pub mod membership;
 pub mod network;
 pub mod probation;
+mod proposal;
 mod read;
 mod role;
 mod snapshots;

@@ -1,5 +1,6 @@
 //! Tracks whether this member serves as the leader, and otherwise whom it follows.
 
+use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::watch;
 
@@ -24,20 +25,32 @@ impl Role {
     }
 }
 
-/// Publishes the engine's state as a `Role` until the engine stops.
+/// Returns the metrics without the leader's last contact, which changes with every append.
+pub(crate) fn settled(server: &mut WatchReceiverOf<TypeConfig, ServerMetrics>) -> ServerMetrics {
+    ServerMetrics {
+        last_leader_contact: None,
+        ..server.borrow_and_update().clone()
+    }
+}
+
+/// Publishes the engine's state as a `Role` and as `settled` metrics, until the engine stops.
 pub(crate) async fn follow(
     raft: Raft,
     mut heard: watch::Receiver<Option<(u64, MemberId)>>,
     sender: watch::Sender<Role>,
+    metrics: watch::Sender<ServerMetrics>,
 ) {
     let (mut server, mut progress) = (raft.server_metrics(), raft.data_metrics());
     loop {
-        let leads = server.borrow_and_update().clone();
+        let leads = settled(&mut server);
         let applied = progress.borrow_and_update().last_applied;
         let role = role_of(&leads, applied.as_ref(), *heard.borrow_and_update());
         sender.send_if_modified(|old| std::mem::replace(old, role) != role);
         // A new leader starts serving once its first entry is applied.
         let is_starting = leads.state.is_leader() && !role.is_leader();
+        if *metrics.borrow() != leads {
+            metrics.send_replace(leads);
+        }
         let changed = tokio::select! {
             changed = server.changed() => changed,
             changed = progress.changed(), if is_starting => changed,

@@ -25,7 +25,7 @@ use limits::{
 };
 use raft::consensus::{Consensus, ProposeError};
 use state::commands::{Claim, Command, Entry, Outcome};
-use storage::types::EntryBytes;
+use storage::types::{EntryBytes, Outcomes};
 
 /// How long entries may be in flight before the leader checks whether it has lost its quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -165,9 +165,12 @@ async fn run(
                 None => return,
             },
         };
+        let is_alone = pipeline.has_one_writer();
         let has_slot = wait_for_pipeline(&pipeline, newest_at, &waiting, &consensus).await;
-        // Callers of the previous entry are about to send their next commands.
-        tokio::task::yield_now().await;
+        if !is_alone {
+            // Callers of the previous entry are about to send their next commands.
+            tokio::task::yield_now().await;
+        }
         let mut batch = Vec::with_capacity(ENTRY_COMMANDS_MAX.min(1 + waiting.len()));
         batch.push(first);
         overflow = fill_batch(&mut waiting, &mut batch);
@@ -186,30 +189,19 @@ async fn run(
         newest_at = flight.began;
         metrics.entry_commands.observe(commands.len() as f64);
         let entry = Entry::assemble(stamp.lease_time_ms, stamp.wall_time_ms, &commands);
-        let proposed = consensus
-            .propose(stamp.term, EntryBytes(Bytes::from(entry)))
-            .await;
         let commit_seconds = metrics.commit_seconds.clone();
-        tokio::spawn(async move {
-            let result = match proposed {
-                Ok(outcome) => outcome.await,
-                Err(error) => Err(error),
-            };
+        let done = move |result: Result<Outcomes, ProposeError>| {
             drop(flight);
             match result {
                 Ok(outcomes) => {
                     commit_seconds.observe(newest_at.elapsed().as_secs_f64());
-                    for (reply, outcome) in replies.into_iter().zip(outcomes.0) {
-                        let _ = reply.send(match outcome {
-                            // Like a command that was never appended, it had no effect.
-                            Outcome::Sealed => Err(ProposeError::NotLeader),
-                            outcome => Ok(outcome),
-                        });
-                    }
+                    reply_to_all(replies, outcomes);
                 }
                 Err(error) => fail_all(replies, error),
             }
-        });
+        };
+        let entry = EntryBytes(Bytes::from(entry));
+        consensus.propose(stamp.term, entry, done).await;
     }
 }
 
@@ -267,6 +259,16 @@ fn fill_batch(
         batch.push(next);
     }
     None
+}
+
+fn reply_to_all(replies: Vec<Reply>, outcomes: Outcomes) {
+    for (reply, outcome) in replies.into_iter().zip(outcomes.0) {
+        let _ = reply.send(match outcome {
+            // Like a command that was never appended, it had no effect.
+            Outcome::Sealed => Err(ProposeError::NotLeader),
+            outcome => Ok(outcome),
+        });
+    }
 }
 
 fn fail_all(replies: Vec<Reply>, error: ProposeError) {

@@ -14,6 +14,7 @@
 pub mod background;
 pub mod codec;
 pub mod compaction;
+pub mod engine_runtime;
 pub mod faults;
 pub mod files;
 pub mod identity;

@@ -9,6 +9,7 @@ use derive_more::Display;
 use openraft::impls::leader_id_std;
 use serde::{Deserialize, Serialize};
 
+use super::engine_runtime::EngineRuntime;
 use super::files::corrupt;
 use state::commands::Outcome;
 
@@ -21,16 +22,26 @@ openraft::declare_raft_types!(
         Node = MemberName,
         Term = u64,
         LeaderId = leader_id_std::LeaderId<u64, MemberId>,
+        Responder<T> = Callback<T>,
         AsyncRuntime = Runtime,
 );
 
-type Runtime = host::simulated_or!(SeededRuntime, openraft::impls::TokioRuntime);
-type SeededRuntime = openraft_rt::deterministic_rng::DeterministicRng<openraft::TokioRuntime>;
+type Runtime = host::simulated_or!(SeededRuntime, EngineRuntime);
+type SeededRuntime = openraft_rt::deterministic_rng::DeterministicRng<EngineRuntime>;
 
 /// Runs a simulated member, with election timeouts that depend only on the seed.
 pub fn with_seeded_raft(seed: u64, member: &mut dyn FnMut()) {
     let seeded = SeededRuntime::scope(seed, async { member() });
     futures::FutureExt::now_or_never(seeded);
+}
+
+/// Gets the result of a proposal, in the task that applies it. If the engine stops first, it is only dropped.
+pub struct Callback<T>(pub Box<dyn FnOnce(T) + Send>);
+
+impl<T: 'static> openraft::raft::responder::Responder<TypeConfig, T> for Callback<T> {
+    fn on_complete(self, result: T) {
+        self.0(result);
+    }
 }
 
 /// An encoded `state::commands::Entry`.

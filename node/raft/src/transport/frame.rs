@@ -3,10 +3,12 @@
 //! The reader and the writer buffer partial frames internally, so all their futures are cancel-safe.
 
 use std::io;
+use std::pin::pin;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use taskstore_wire::quiet::Branch;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const PREFIX_BYTES: usize = 4;
@@ -99,6 +101,8 @@ pub struct FrameReader<R> {
     io: R,
     buffer: BytesMut,
     bytes_max: usize,
+    /// A connection's task wakes far more often than data arrives, and an empty read of TLS is expensive.
+    reading: Branch,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -107,6 +111,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             io,
             buffer: BytesMut::new(),
             bytes_max,
+            reading: Branch::default(),
         }
     }
 
@@ -131,7 +136,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if self.buffer.capacity() - self.buffer.len() < missing.max(CHUNK_LEFT_BYTES) {
                 self.buffer.reserve(missing.max(READ_BYTES));
             }
-            if self.io.read_buf(&mut self.buffer).await? == 0 {
+            let (io, buffer) = (&mut self.io, &mut self.buffer);
+            let read = self.reading.next(|cx| pin!(io.read_buf(buffer)).poll(cx));
+            if read.await? == 0 {
                 return match self.buffer.is_empty() {
                     true => Ok(None),
                     false => Err(FrameError::Truncated),

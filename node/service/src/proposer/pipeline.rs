@@ -64,6 +64,11 @@ impl Pipeline {
         self.entries.load(SeqCst) == 0
     }
 
+    /// Whether the previous entry had one command, and is done.
+    pub fn has_one_writer(&self) -> bool {
+        self.is_empty() && self.newest.load(SeqCst) == 1
+    }
+
     pub fn bytes(&self) -> usize {
         self.bytes.load(SeqCst)
     }
