@@ -192,6 +192,14 @@ impl Cold {
         snapshot.note_read(wanted.seq, found.and_then(|found| checked(wanted, found)))
     }
 
+    /// Returns a payload if it is intact in the page cache, so that an async thread may call this.
+    pub fn cached_payload(&self, wanted: &PayloadFacts) -> Option<Bytes> {
+        // The simulator does not control the page cache.
+        let snapshot = self.snapshot_of(wanted.seq).filter(|_| !host::IS_SIMULATED);
+        let payload = snapshot?.cached_payload(wanted)?;
+        wanted.check(&payload).is_ok().then_some(payload)
+    }
+
     /// Whether a read has found this payload damaged. The member then continues without it.
     pub fn is_damaged(&self, seq: u64) -> bool {
         match self.snapshot_of(seq) {

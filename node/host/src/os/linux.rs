@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice as Fadvise, FallocateFlags, fadvise, fallocate};
+use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::process::{self, Pid, Signal};
 use rustix::time::ClockId;
 
@@ -27,6 +28,13 @@ pub fn advise(file: &File, advice: Advice) -> io::Result<()> {
         Advice::Random => fadvise(file, 0, None, Fadvise::Random),
         Advice::Normal => fadvise(file, 0, None, Fadvise::Normal),
     }?)
+}
+
+/// Fills the buffer from the page cache, without waiting for the disk. Returns whether all of it was there.
+pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> bool {
+    let bytes = buffer.len();
+    let buffers = &mut [io::IoSliceMut::new(buffer)];
+    preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
 }
 
 /// Reserves space for the first `bytes` of the file, and keeps its content. A file system may fail with `EOPNOTSUPP`.

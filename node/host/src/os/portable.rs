@@ -26,6 +26,10 @@ pub fn advise(_: &File, _: Advice) -> io::Result<()> {
     Ok(())
 }
 
+pub fn read_cached(_: &File, _: &mut [u8], _: u64) -> bool {
+    false
+}
+
 /// On macOS, each `fallocate` adds to the space that the file has, and truncates a longer file.
 pub fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
     const BLOCK_BYTES: u64 = 512;

@@ -12,6 +12,8 @@ use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
 pub(super) const HANG_TIMEOUT: Duration = Duration::from_secs(120);
+/// Up to this much, a read from the page cache costs less than the switch to another thread and back.
+const INLINE_READ_BYTES_MAX: usize = 16 << 10;
 
 impl SharedState {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile, and
@@ -42,6 +44,12 @@ impl SharedState {
             }
             data.payloads.cold.clone()
         };
+        if wanted.iter().map(|(_, it)| it.bytes).sum::<usize>() <= INLINE_READ_BYTES_MAX {
+            wanted.retain(|(index, payload)| {
+                payloads[*index] = cold.cached_payload(payload);
+                payloads[*index].is_none()
+            });
+        }
         if wanted.is_empty() {
             return Ok(payloads);
         }

@@ -177,6 +177,14 @@ impl SnapshotHandle {
             .transpose()
     }
 
+    /// Like `payload`, but it never waits for the disk, and any failure is `None`.
+    pub fn cached_payload(&self, wanted: &PayloadFacts) -> Option<Bytes> {
+        let offset = self.payload_offsets.get(wanted.seq)?;
+        let file = &self.payload_files()[self.file_of(wanted.seq)?].file;
+        let mut payload = vec![0; wanted.bytes];
+        host::os::read_cached(file, &mut payload, offset).then(|| payload.into())
+    }
+
     pub(super) fn payload_at(&self, wanted: &PayloadFacts, offset: u64) -> io::Result<Bytes> {
         // An empty payload is in no file.
         if wanted.bytes == 0 {
