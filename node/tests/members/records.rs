@@ -452,3 +452,36 @@ async fn a_get_waits_on_any_member_until_the_task_is_finished() {
         assert_eq!(task.state(), v1::TaskState::Completed);
     }
 }
+
+#[tokio::test]
+async fn concurrent_gets_each_get_what_they_would_alone() {
+    let cluster = Cluster::serving(1).await;
+    let records = records(cluster.client(&[0]));
+    let large = "x".repeat(1_000_000);
+    for number in 0..300 {
+        records.put(&format!("k{number}"), &number).await.unwrap();
+    }
+    for number in 0..5 {
+        records.put(&format!("l{number}"), &large).await.unwrap();
+    }
+    let get_all = async |keys: Vec<String>| {
+        let gets = keys.iter().map(|key| records.get::<Value>(key));
+        let found = futures::future::join_all(gets).await.into_iter();
+        Vec::from_iter(found.map(|it| it.map(|it| it.map(|it| it.value)).map_err(drop)))
+    };
+
+    let numbers = || (0..1_200).map(|number| number % 400);
+    let found = get_all(numbers().map(|it| format!("k{it}")).collect()).await;
+    let expected = numbers().map(|it| Ok((it < 300).then(|| json!(it))));
+    assert_eq!(found, Vec::from_iter(expected));
+
+    let found = get_all(["k1", "k2", "", "k3"].map(String::from).into()).await;
+    let number = |it: u32| Ok(Some(json!(it)));
+    assert_eq!(found, [number(1), number(2), Err(()), number(3)]);
+
+    let found = get_all((0..5).map(|it| format!("l{it}")).collect()).await;
+    assert!(
+        found == vec![Ok(Some(json!(large))); 5],
+        "too large together"
+    );
+}

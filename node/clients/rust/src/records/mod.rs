@@ -14,6 +14,7 @@
 //! # }
 //! ```
 
+mod gets;
 pub(crate) mod lock;
 pub(crate) mod transaction;
 pub(crate) mod watch;
@@ -26,6 +27,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::Code;
 
+use self::gets::Gets;
 use self::lock::Lock;
 use self::transaction::{Write, ms};
 use self::watch::Watch;
@@ -42,6 +44,7 @@ pub struct Records {
     namespace: String,
     /// With follower reads: the highest revision that this handle has written or read.
     observed: Option<Arc<AtomicU64>>,
+    gets: Arc<Gets>,
 }
 
 /// A record with its decoded value.
@@ -64,6 +67,7 @@ impl Records {
             client,
             namespace: namespace.into(),
             observed: None,
+            gets: Arc::default(),
         }
     }
 
@@ -72,6 +76,7 @@ impl Records {
     pub fn from_any_member(self) -> Records {
         Records {
             observed: Some(Arc::default()),
+            gets: Arc::default(),
             ..self
         }
     }
@@ -86,18 +91,13 @@ impl Records {
         Some(self.observed.as_ref()?.load(Ordering::Relaxed))
     }
 
+    /// Returns a record, if it exists. Concurrent gets of this handle and its clones share requests.
     pub async fn get<T: DeserializeOwned>(
         &self,
         key: &str,
     ) -> Result<Option<Record<T>>, CallError> {
-        let request = v1::GetRecordsRequest {
-            namespace: self.namespace.clone(),
-            keys: vec![key.to_owned()],
-            min_revision: self.min_revision(),
-        };
-        let mut response = self.client.get_records(request).await?;
-        self.observe_revision(response.revision);
-        response.records.pop().map(Record::decode).transpose()
+        let found = self.get_coalesced(key).await?;
+        found.map(Record::decode).transpose()
     }
 
     /// Returns all records under `prefix`, sorted by key. A list that spans several pages is not a consistent snapshot.
