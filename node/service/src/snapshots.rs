@@ -1,7 +1,7 @@
 //! Takes snapshots and purges the log. openraft's own policy is disabled: it treats a snapshot error as fatal, while a
 //! full disk should only delay a snapshot.
 //!
-//! A snapshot is due when the log since the last one exceeds max(256 MiB, half the state), or a quarter of the log's
+//! A snapshot is due when the log since the last one exceeds max(256 MiB, twice the state), or a quarter of the log's
 //! budget if that is less.
 //!
 //! The newest half of the log's budget is retained. Its disk space is preallocated anyway, and it lets a lagging

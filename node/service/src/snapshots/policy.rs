@@ -13,7 +13,7 @@ const LOG_BYTES_MIN: u64 = 256 << 20;
 const SNAPSHOT_DURATION_MIN: Duration = Duration::from_millis(100);
 
 pub fn due(bytes_since_snapshot: u64, state_bytes: u64, usable_bytes: u64) -> bool {
-    let threshold = LOG_BYTES_MIN.max(state_bytes / 2).min(usable_bytes / 4);
+    let threshold = LOG_BYTES_MIN.max(2 * state_bytes).min(usable_bytes / 4);
     bytes_since_snapshot > threshold
 }
 
@@ -85,9 +85,9 @@ mod tests {
             (0, 0, 4_096, false),
             (256, 0, 4_096, false),
             (257, 0, 4_096, true),
-            // A large state raises the threshold to half its size.
-            (257, 1_000, 4_096, false),
-            (501, 1_000, 4_096, true),
+            // A large state raises the threshold to twice its size.
+            (800, 400, 4_096, false),
+            (801, 400, 4_096, true),
             // A small log lowers it to a quarter of the log, whatever the state.
             (14, 0, 56, false),
             (15, 0, 56, true),
