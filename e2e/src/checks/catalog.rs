@@ -4,8 +4,8 @@ use crate::build::cargo::{Build, NODE, OPERATOR, cargo, target_dir, workspace};
 use crate::build::{baseline, tasks, tools};
 use crate::checks::nextest::Suite;
 use crate::checks::{
-    cgroup_v2, compat, conformance, examples, go, memory, nextest, operator, outbox, packages,
-    platforms, porcupine, python, sim, soak, typescript, ui,
+    cgroup_v2, compat, conformance, examples, go, instructions, memory, nextest, operator, outbox,
+    packages, platforms, porcupine, python, sim, soak, typescript, ui,
 };
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
@@ -125,6 +125,7 @@ pub fn checks() -> Vec<Check> {
         }
         Alone {
             "memory" [Root] "overload of members under a real memory limit" => |coverage| memory::check(Coverage::seed(coverage));
+            "instructions" [] "a request takes at most 3% more instructions than recorded, in a release build" => |_| instructions::check();
             "cgroup-v2" [Root, Time] "the local cluster and memory limits on cgroup v2, in a virtual machine" => |_| cgroup_v2::check();
             "macos" [Time] "the binaries type-check for macOS, and their portable code passes tests on Linux" => |_| platforms::macos();
             "arm64" [Time] "three arm64 members under QEMU, on data that x86-64 wrote" => |_| platforms::arm64();

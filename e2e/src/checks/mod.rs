@@ -7,6 +7,7 @@ pub mod compat;
 mod conformance;
 mod examples;
 mod go;
+mod instructions;
 mod memory;
 mod nextest;
 pub mod operator;

@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use futures::future::try_join_all;
 use load::build;
@@ -46,6 +46,9 @@ struct Options {
     /// Save the profiles in this existing directory, for callgrind_annotate or KCachegrind.
     #[arg(long, value_name = "DIR")]
     profiles: Option<PathBuf>,
+    /// Fail if the leader needs more instructions per request than this.
+    #[arg(long, value_name = "COUNT")]
+    instructions_max: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -57,6 +60,8 @@ enum Setup {
 }
 
 const NATIVE_DURATION: Duration = Duration::from_secs(2);
+/// A busy machine serves fewer requests, and each then bears more of the periodic work. So the lowest count is judged.
+const ATTEMPTS: usize = 3;
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -71,20 +76,38 @@ async fn main() -> Result<()> {
         .with_context(|| format!("cannot find {}", binary.display()))?;
     for setup in &options.setups {
         for clients in &options.clients {
-            let dir = options
-                .dir
-                .join(format!("taskstore-cost-{}", std::process::id()));
-            fs::create_dir(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-            let columns = tokio::select! {
-                columns = measure(&options, &binary, &dir, *setup, *clients) => columns,
-                _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
-            };
-            let removed = fs::remove_dir_all(&dir);
-            println!("{}", report::table(*clients, &columns?));
-            removed.with_context(|| format!("cannot remove {}", dir.display()))?;
+            let mut lowest = u64::MAX;
+            let limit = options.instructions_max.unwrap_or(u64::MAX);
+            for _ in 0..ATTEMPTS {
+                lowest = lowest.min(print_table(&options, &binary, *setup, *clients).await?);
+                if lowest <= limit {
+                    break;
+                }
+            }
+            ensure!(
+                lowest <= limit,
+                "a request takes {lowest} instructions, and the limit is {limit}"
+            );
         }
     }
     Ok(())
+}
+
+/// Returns the leader's instructions per request.
+async fn print_table(options: &Options, binary: &Path, setup: Setup, clients: u16) -> Result<u64> {
+    let dir = options
+        .dir
+        .join(format!("taskstore-cost-{}", std::process::id()));
+    fs::create_dir(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let columns = tokio::select! {
+        columns = measure(options, binary, &dir, setup, clients) => columns,
+        _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
+    };
+    let removed = fs::remove_dir_all(&dir);
+    let columns = columns?;
+    println!("{}", report::table(clients, &columns));
+    removed.with_context(|| format!("cannot remove {}", dir.display()))?;
+    Ok(columns[0].instructions_per_request())
 }
 
 async fn measure(

@@ -14,6 +14,10 @@ pub struct Column {
 }
 
 impl Column {
+    pub fn instructions_per_request(&self) -> u64 {
+        (self.profile.instructions.iter().sum::<u64>() as f64 / self.profiled.commands) as u64
+    }
+
     fn per_request(&self, count: u64, decimals: usize) -> String {
         format!("{:.decimals$}", count as f64 / self.profiled.commands)
     }
@@ -31,7 +35,7 @@ pub fn table(clients: u16, columns: &[Column]) -> String {
         it.name.to_owned()
     });
     row("instructions", &|it| {
-        it.per_request(it.profile.instructions.iter().sum(), 0)
+        it.instructions_per_request().to_string()
     });
     let has_symbols = columns.iter().all(|it| it.profile.allocations > 0);
     if has_symbols {
