@@ -2142,8 +2142,8 @@ spec:
                     - type: string
                     default: 1Gi
                     description: |-
-                      Disk space reserved for each member's Raft log, at least 256Mi. Defaults to 1Gi. Immutable once the store is
-                      initialized.
+                      Disk space reserved for each member's Raft log at first, at least 256Mi. The log grows with a large store.
+                      Defaults to 1Gi. Immutable once the store is initialized.
                     maxLength: 64
                     minimum: 0
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$

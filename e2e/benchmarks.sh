@@ -19,6 +19,8 @@ run() {
       ;;
     growth) compare --arrivals --growth-only --rounds 1 --seconds 45 ;;
     backlog) scenario volume --seconds 1 ;;
+    depth) TASKSTORE_MEMORY_LIMIT=8Gi scenario depth --tasks 8000000 ;;
+    scale-out) e2e/scale-out.sh "$TASKSTORE" ;;
     backup) scenario backup --tasks 300000 --clients 16 --seconds 1 ;;
     failover) scenario leader-kill --seconds 3 ;;
     standby) scenario standby --tasks 100000 --seconds 10 ;;
@@ -29,7 +31,7 @@ run() {
   esac
 }
 
-[ $# -gt 0 ] || set -- throughput records growth backlog backup failover standby celery typescript go
+[ $# -gt 0 ] || set -- throughput records growth backlog depth scale-out backup failover standby celery typescript go
 for name in "$@"; do
   echo "== $name"
   (run "$name")

@@ -2,7 +2,7 @@
 //!
 //! `run` starts a `store` of three member processes with TLS, unless it is given an existing store. Each of the
 //! `scenarios` drives a `workload` against it and prints a `report`. The crates in `cluster/` and `load/` provide the
-//! members and the clients. `examples/` measures the state machine alone.
+//! members and the clients.
 
 pub mod disk;
 pub mod http;
@@ -39,6 +39,9 @@ pub struct Options {
     /// Number of members to start.
     #[arg(long, default_value_t = store::MEMBERS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=3))]
     pub members: u64,
+    /// Initial size of each member's log. The empty store of the depth scenario keeps the default.
+    #[arg(long)]
+    pub log_budget_bytes: Option<u64>,
     /// Duration of each scenario, in seconds.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
@@ -55,7 +58,7 @@ pub struct Options {
     #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
           default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
     pub scenarios: Vec<Scenario>,
-    /// Backlog size in the volume, backup, standby and split scenarios.
+    /// Backlog size in the volume, depth, backup, standby and split scenarios.
     #[arg(long, default_value_t = 1_000_000)]
     pub tasks: usize,
     /// Directory that stands in for the bucket in the backup scenario, ideally on another disk or tmpfs. The default is
@@ -101,6 +104,8 @@ pub enum Scenario {
     Volume,
     /// Throughput, disk writes and latency of 16 KiB tasks, with and without a 2 GiB backlog in another queue.
     Backlog,
+    /// Throughput and latency of a queue with a large backlog, beside an empty store, over whole checkpoint intervals.
+    Depth,
     /// Throughput, memory and disk usage over time, with a constant backlog.
     Steady,
     /// Backup, restore test, restore and log shipping with a large backlog, under load.
@@ -126,6 +131,7 @@ impl Scenario {
             self,
             Scenario::Volume
                 | Scenario::Backlog
+                | Scenario::Depth
                 | Scenario::Steady
                 | Scenario::Backup
                 | Scenario::Standby

@@ -18,6 +18,7 @@ use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk, store, 
 mod arrivals;
 mod backlog;
 mod backup;
+mod depth;
 mod standby;
 mod steady;
 mod volume;
@@ -89,7 +90,10 @@ pub async fn run(
 
 async fn start_store(options: &Options) -> anyhow::Result<Cluster> {
     let binary = std::env::current_exe().context("cannot find the current executable")?;
-    let mut store = store::start(&binary, &options.dir, options.members, options.rbac).await?;
+    let mut store = store::without_members(&binary, &options.dir)?;
+    let log = options.log_budget_bytes;
+    store.arguments = Vec::from_iter(log.map(|bytes| format!("--log-budget-bytes={bytes}")));
+    let mut store = store::start_founders(store, options.members, options.rbac).await?;
     if options.keep {
         store.dir.disable_cleanup(true);
         eprintln!("keeping {}", store.dir.path().display());
@@ -113,6 +117,7 @@ impl Runner {
             Scenario::LeaderKill => self.leader_kill().await,
             Scenario::Volume => self.volume().await,
             Scenario::Backlog => self.backlog().await,
+            Scenario::Depth => self.depth().await,
             Scenario::Steady => self.steady().await,
             Scenario::Backup => self.backup().await,
             Scenario::Standby => self.standby().await,

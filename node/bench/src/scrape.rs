@@ -7,6 +7,7 @@ use anyhow::Context;
 use cluster::Cluster;
 
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(200);
+pub const CHECKPOINTS: &str = "taskstore_snapshots_total";
 const HEARTBEATS_MISSED: &str = "taskstore_heartbeats_missed_total";
 
 /// Runs `work`, and also returns the maximum of a gauge during it.
@@ -59,5 +60,6 @@ mod tests {
         let of = |name| gauge(&text, name).expect("the metric is exported");
         assert_eq!(of("taskstore_log_unshipped_milliseconds"), 11);
         assert_eq!(of(HEARTBEATS_MISSED), 13);
+        assert_eq!(of(CHECKPOINTS), 0);
     }
 }

@@ -30,7 +30,14 @@ pub async fn start(
     members: u64,
     has_rbac: bool,
 ) -> anyhow::Result<Cluster> {
-    let mut cluster = without_members(binary, parent)?;
+    start_founders(without_members(binary, parent)?, members, has_rbac).await
+}
+
+pub(crate) async fn start_founders(
+    mut cluster: Cluster,
+    members: u64,
+    has_rbac: bool,
+) -> anyhow::Result<Cluster> {
     cluster.add_founders(members)?;
     // Set the rules first: once two members elect a leader, the third no longer accepts initial rules.
     if has_rbac {
@@ -62,7 +69,7 @@ pub async fn start_standby(
     Ok(standby)
 }
 
-fn without_members(binary: &Path, parent: &Path) -> anyhow::Result<Cluster> {
+pub(crate) fn without_members(binary: &Path, parent: &Path) -> anyhow::Result<Cluster> {
     let dir = fs::create_dir_all(parent)
         .and_then(|()| TempDir::with_prefix_in("taskstore-bench-", parent));
     let dir = dir.with_context(|| format!("cannot create a directory in {}", parent.display()))?;
