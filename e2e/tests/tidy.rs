@@ -249,7 +249,8 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
         .flatten()
     {
         let path = entry.path();
-        if path.is_dir() && entry.file_name() != "target" {
+        let is_ours = entry.file_name() != "target" && entry.file_name() != "node_modules";
+        if path.is_dir() && is_ours {
             collect(&path, files);
         } else if path.extension().is_some_and(|end| end == "rs") {
             files.push(path);
