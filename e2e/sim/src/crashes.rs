@@ -1,5 +1,6 @@
 //! A run in which members crash at every kind of file step. The store starts with one member, whose disk has the only
-//! copy. Two more then join by snapshot, the logs grow, a follower catches up by a delta, and at last the disks fill up.
+//! copy. Two more then join by snapshot. Next, either the logs grow or a follower catches up by a delta. At last the
+//! disks fill up.
 
 use std::time::Duration;
 
@@ -23,13 +24,19 @@ use crate::workload::NAMESPACES;
 /// Long enough for a restart and a few checkpoints.
 const CALM_FOR: Duration = Duration::from_secs(15);
 
-pub async fn run() -> Result<(), Violation> {
+pub async fn run(variant: u64) -> Result<(), Violation> {
     let disk = Speed {
         sync_ms_max: pick(&[3, 60]),
         bytes_per_second: None,
     };
-    // With the limit, payloads spill between two checkpoints.
-    let memory_bytes = pick(&[0, 256 << 20]);
+    // Each crash leaks the member's open files, so one run cannot afford both growth and a delta.
+    let grows = variant.is_multiple_of(2);
+    let memory_bytes = match grows {
+        // With a limit, the records would evict the completed tasks that the producer checks.
+        true => 0,
+        // With a limit, payloads spill between two checkpoints.
+        false => pick(&[0, 256 << 20]),
+    };
     say!("crashes at all steps, {disk:?}, a memory limit of {memory_bytes}");
     // A replacement would hide a member that cannot start.
     let changes = json!({"replicas": 1, "replacement": {"after": "1h"}});
@@ -40,7 +47,7 @@ pub async fn run() -> Result<(), Violation> {
     let crashing = async {
         let ((), survived) = tokio::join!(faults.crash_at_steps(Aim::AllSteps), async {
             let _healing = faults.healing.clone().drop_guard();
-            go_through_phases(&faults, &producer).await
+            go_through_phases(&faults, &producer, grows).await
         });
         survived?;
         settle(store).await
@@ -52,25 +59,31 @@ pub async fn run() -> Result<(), Violation> {
     producer.check().await
 }
 
-async fn go_through_phases(faults: &Faults, producer: &Producer) -> Result<(), Violation> {
+async fn go_through_phases(
+    faults: &Faults,
+    producer: &Producer,
+    grows: bool,
+) -> Result<(), Violation> {
     let store = &faults.stores[0];
     settle(store).await?;
     say!("two members join");
     store.edit(json!({"replicas": 3}));
     settle(store).await?;
-    say!("the state outgrows the log");
-    fill_memory(store).await;
-    settle(store).await?;
-    say!("a follower falls behind");
-    let follower = &store.nodes()[1..2];
-    faults.power_cycle(follower, producer.fill(1)).await;
-    crash_points::arm(Aim::AllSteps);
+    if grows {
+        say!("the state outgrows the log");
+        fill_memory(store).await;
+    } else {
+        say!("a follower falls behind");
+        let follower = &store.nodes()[1..2];
+        faults.power_cycle(follower, producer.fill(1)).await;
+        crash_points::arm(Aim::AllSteps);
+    }
     settle(store).await?;
     faults.hit(Fault::DiskFull, store.nodes(), CALM_FOR).await;
     settle(store).await
 }
 
-/// Writes records as large as the log together, as far as the memory budget allows.
+/// Writes records that together are as large as the log.
 async fn fill_memory(store: &Store) {
     let endpoints = store.endpoints().expect("a ready store has a CA");
     let client = TaskStoreClient::connect(&endpoints).expect("the endpoints are valid");

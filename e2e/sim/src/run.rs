@@ -73,7 +73,7 @@ pub fn run(seed: u64, is_verbose: bool) -> ! {
                 4 => sick_member::run(seed / 8).await,
                 _ if seed % 32 == 30 => drift::run(seed / 32).await,
                 _ if seed % 32 == 14 => promises::run(seed / 32).await,
-                _ if seed % 16 == 10 => crashes::run().await,
+                _ if seed % 16 == 10 => crashes::run(seed / 16).await,
                 _ => scenario::run().await,
             };
             match result {
