@@ -11,7 +11,7 @@ use crate::error::{CallError, RetryAction};
 use crate::v1;
 
 /// Fewer than the store allows, because it also limits the size of the values.
-const KEYS_MAX: usize = 256;
+const KEYS_MAX: usize = v1::bounds::WRITE_BATCH_WRITES_MAX;
 
 type Found = Result<Option<v1::Record>, CallError>;
 /// Dropping the sender makes the caller send its get alone.
