@@ -81,7 +81,8 @@ impl Consensus {
     /// Wraps an engine that runs on this log, and tracks its role.
     pub fn new<D: Disk>(raft: Raft, log: &LogStore<D>, peers: &Arc<Peers>) -> Consensus {
         let (sender, role) = watch::channel(Role::Follows { leader: None });
-        let (server_sender, server) = watch::channel(role::settled(&mut raft.server_metrics()));
+        let (server_sender, server) =
+            watch::channel(role::without_last_contact(&mut raft.server_metrics()));
         let heard = peers.newest_leader();
         tokio::spawn(role::follow(raft.clone(), heard, sender, server_sender));
         Consensus {

@@ -26,14 +26,16 @@ impl Role {
 }
 
 /// Returns the metrics without the leader's last contact, which changes with every append.
-pub(crate) fn settled(server: &mut WatchReceiverOf<TypeConfig, ServerMetrics>) -> ServerMetrics {
+pub(crate) fn without_last_contact(
+    server: &mut WatchReceiverOf<TypeConfig, ServerMetrics>,
+) -> ServerMetrics {
     ServerMetrics {
         last_leader_contact: None,
         ..server.borrow_and_update().clone()
     }
 }
 
-/// Publishes the engine's state as a `Role` and as `settled` metrics, until the engine stops.
+/// Publishes the engine's state as a `Role` and as metrics that rarely change, until the engine stops.
 pub(crate) async fn follow(
     raft: Raft,
     mut heard: watch::Receiver<Option<(u64, MemberId)>>,
@@ -42,7 +44,7 @@ pub(crate) async fn follow(
 ) {
     let (mut server, mut progress) = (raft.server_metrics(), raft.data_metrics());
     loop {
-        let leads = settled(&mut server);
+        let leads = without_last_contact(&mut server);
         let applied = progress.borrow_and_update().last_applied;
         let role = role_of(&leads, applied.as_ref(), *heard.borrow_and_update());
         sender.send_if_modified(|old| std::mem::replace(old, role) != role);
