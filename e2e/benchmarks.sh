@@ -19,7 +19,7 @@ run() {
       ;;
     growth) compare --arrivals --growth-only --rounds 1 --seconds 45 ;;
     backlog) scenario volume --seconds 1 ;;
-    depth) TASKSTORE_MEMORY_LIMIT=8Gi scenario depth --tasks 8000000 ;;
+    depth) TASKSTORE_MEMORY_LIMIT=8Gi scenario depth --tasks 8000000 --log-budget-bytes 4186963968 ;;
     scale-out) e2e/scale-out.sh "$TASKSTORE" ;;
     backup) scenario backup --tasks 300000 --clients 16 --seconds 1 ;;
     failover) scenario leader-kill --seconds 3 ;;
