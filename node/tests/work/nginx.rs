@@ -141,6 +141,8 @@ async fn a_task_that_crashes_the_whole_app_costs_the_others_no_attempt() -> Resu
     let site = Site::start().await?;
     let it = &site.it;
     let mut php = PhpFpm::start(it)?;
+    // A 502 from before its start would count as the bystander's first.
+    it.until_logged("ready to handle connections", 1).await?;
     let _worker = site.work("app.php", &[]).await?;
     it.create(task("bystander", "slow")).await?;
     it.until_started("bystander").await?;
