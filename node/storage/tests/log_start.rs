@@ -408,36 +408,42 @@ async fn limited_reads_stop_at_the_cap_but_give_at_least_one_entry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_segment_is_zeroed_for_small_frames_but_not_for_large_ones() {
-    const SEGMENT_BYTES: u64 = 4 << 20;
+async fn reserved_space_is_zeroed_ahead_of_small_frames_even_after_large_ones() {
+    const SEGMENT_BYTES: usize = 4 << 20;
+    const LARGE: usize = 100 << 10;
     let geometry = Geometry {
         segment_bytes: SEGMENT_BYTES as u32,
         segments: 8,
     };
-    for (entry_bytes, expected) in [(8 << 10, 0), (128 << 10, 1)] {
-        let directory = TempDir::new().unwrap();
-        segment::format(directory.path(), geometry, segment::Space::All).unwrap();
-        let recovered = recover(directory.path(), geometry, 1, SystemDisk).unwrap();
-        let mut hooks = LogHooks::only_fatal(panics());
-        hooks.allows_stale_sectors = Box::new(|| true);
-        let mut log = LogStore::start(recovered, LogOptions::default(), hooks).unwrap();
-        let second = directory.path().join("segment-0001");
-        let second = std::fs::File::options().read(true).write(true).open(second);
-        let second = second.unwrap();
-        second.write_all_at(&[1], SEGMENT_BYTES - 1).unwrap();
+    let directory = TempDir::new().unwrap();
+    segment::format(directory.path(), geometry, segment::Space::All).unwrap();
+    let recovered = recover(directory.path(), geometry, 1, SystemDisk).unwrap();
+    let mut hooks = LogHooks::only_fatal(panics());
+    hooks.allows_stale_sectors = Box::new(|| true);
+    let mut log = LogStore::start(recovered, LogOptions::default(), hooks).unwrap();
+    // These ones stand for blocks that were never written.
+    let second = directory.path().join("segment-0001");
+    let file = std::fs::File::options().write(true).open(&second).unwrap();
+    file.write_all_at(&vec![1; SEGMENT_BYTES], 0).unwrap();
 
-        for index in 0..=SEGMENT_BYTES / entry_bytes {
+    let mut index = 0;
+    for (entry_bytes, entries, is_zeroed) in
+        [(LARGE, SEGMENT_BYTES / LARGE + 3, false), (100, 200, true)]
+    {
+        for _ in 0..entries {
             let entry = Entry {
                 log_id: log_id(1, index),
-                payload: EntryPayload::Normal(EntryBytes(vec![7; entry_bytes as usize].into())),
+                payload: EntryPayload::Normal(EntryBytes(vec![7; entry_bytes].into())),
             };
             let (done, on_disk) = TypeConfig::oneshot();
             log.append([entry], IOFlushed::signal(done)).await.unwrap();
             on_disk.await.unwrap().unwrap();
+            index += 1;
         }
-        let mut last = [0];
-        second.read_exact_at(&mut last, SEGMENT_BYTES - 1).unwrap();
-        assert_eq!(last, [expected], "entries of {entry_bytes} bytes");
+        let bytes = std::fs::read(&second).unwrap();
+        let has_zeros = bytes.chunks(4096).any(|page| page == [0; 4096]);
+        assert_eq!(has_zeros, is_zeroed, "entries of {entry_bytes} bytes");
+        assert_eq!(bytes[1 << 20], 1, "the zeros go too far");
     }
 }
 

@@ -238,6 +238,19 @@ impl<D: Disk> Segments<D> {
         self.write_at(step, self.file(generation), bytes, offset)
     }
 
+    /// Writes zeros after a frame, which are synced with it.
+    pub fn write_zeros(&self, generation: u32, mut sectors: Range<usize>) -> io::Result<()> {
+        let zeros = vec![0; ZERO_CHUNK_BYTES];
+        while !sectors.is_empty() {
+            let chunk_end = (sectors.start + 1).next_multiple_of(ZERO_CHUNK_BYTES / SECTOR_BYTES);
+            let end = chunk_end.min(sectors.end);
+            let chunk = &zeros[..(end - sectors.start) * SECTOR_BYTES];
+            self.write(Step::FrameWrite, generation, sectors.start, chunk)?;
+            sectors.start = end;
+        }
+        Ok(())
+    }
+
     pub fn sync(&self, step: Step, generation: u32) -> io::Result<()> {
         self.sync_file(step, self.file(generation))
     }

@@ -17,18 +17,20 @@ use super::frame::{HEADER_BYTES, Header};
 use super::index::{FramePosition, LogRange};
 use super::queue::{Batch, Shared};
 use super::recovery::Head;
-use super::sector::{FrameBuffer, SECTOR_DATA_BYTES, sectors_for};
+use super::sector::{FrameBuffer, SECTOR_BYTES, SECTOR_DATA_BYTES, sectors_for};
 use super::segment::Segments;
 use super::{Geometry, LogHooks};
 use crate::pacing;
 use crate::step::Step;
 use crate::types::{LogId, Vote};
 use crate::watchdog::{Call, SLOW_SYNC};
-use limits::{FRAME_BYTES_MAX, LOG_SEGMENT_MIB_MAX};
+use limits::FRAME_BYTES_MAX;
 
 const PAGE_SECTORS: usize = 8;
 /// The smallest commit of ext4's journal has three pages.
 const METADATA_SECTORS: f32 = 3.0 * PAGE_SECTORS as f32;
+/// Zeros after a small frame go up to a multiple of this. With fewer, more frames would have to write metadata.
+const ZEROS_AHEAD_SECTORS: usize = (256 << 10) / SECTOR_BYTES;
 /// About how many recent frames make up the mean size.
 const MEAN_FRAMES: f32 = 64.0;
 
@@ -54,6 +56,8 @@ pub struct Writer<D> {
     /// Read from the hook at each new segment.
     allows_stale_sectors: bool,
     frame_sectors_mean: f32,
+    /// Where the zeros end that were written ahead in the current segment.
+    zeroed_sectors: usize,
     buffer: FrameBuffer,
     marked: Instant,
     mark_every: Duration,
@@ -101,6 +105,7 @@ impl<D: Disk> Writer<D> {
             used_percent,
             preparing: None,
             frame_sectors_mean: 0.0,
+            zeroed_sectors: 0,
             buffer: FrameBuffer::default(),
             marked: Instant::now(),
             mark_every,
@@ -193,13 +198,15 @@ impl<D: Disk> Writer<D> {
         let bytes = self.buffer.padded(self.sectors_to_write(sectors));
         let begun = Instant::now();
         let (generation, sector) = (position.generation, position.sector);
-        let segments = &self.segments;
-        let written = segments.write(Step::FrameWrite, generation, sector, bytes);
-        written.map_err(|e| ("log write", e))?;
-        let synced = segments.sync(Step::FrameSync, generation);
+        let frame_bytes = bytes.len();
+        self.segments
+            .write(Step::FrameWrite, generation, sector, bytes)
+            .and_then(|()| self.zero_ahead(sectors))
+            .map_err(|e| ("log write", e))?;
+        let synced = self.segments.sync(Step::FrameSync, generation);
         synced.map_err(|e| ("log fsync", e))?;
         let took = begun.elapsed();
-        pacing::note_log_sync(bytes.len(), took);
+        pacing::note_log_sync(frame_bytes, took);
         if let Some(hook) = &self.hooks.wrote {
             hook(took);
         }
@@ -251,12 +258,21 @@ impl<D: Disk> Writer<D> {
         generation <= self.segments.geometry().segments
     }
 
-    /// A sync of blocks that are only reserved also writes metadata. Zeros avoid that, but write more than they save if
-    /// frames are large. `roll` would wait too long for the zeros of a grown segment.
-    fn is_worth_zeroing(&self, generation: u32) -> bool {
-        let is_grown =
-            u64::from(self.segments.geometry().segment_bytes) > LOG_SEGMENT_MIB_MAX << 20;
-        self.is_first_use(generation) && !is_grown && self.frame_sectors_mean < METADATA_SECTORS
+    /// A sync of blocks that are only reserved also writes metadata. Zeros after a frame spare the next ones that, but
+    /// write more than they save if frames are large. `format` has filled the first segment.
+    fn zero_ahead(&mut self, frame_sectors: usize) -> io::Result<()> {
+        let (generation, end) = (self.head.generation, self.head.sector + frame_sectors);
+        let is_reserved = self.allows_stale_sectors
+            && generation > 1
+            && self.is_first_use(generation)
+            && end > self.zeroed_sectors;
+        if !is_reserved || self.frame_sectors_mean.max(frame_sectors as f32) >= METADATA_SECTORS {
+            return Ok(());
+        }
+        let ahead = end.next_multiple_of(ZEROS_AHEAD_SECTORS);
+        self.zeroed_sectors = ahead.min(self.segments.geometry().sectors());
+        let sectors = end..self.zeroed_sectors;
+        self.segments.write_zeros(generation, sectors)
     }
 
     fn mark(&mut self) -> io::Result<()> {
@@ -293,22 +309,21 @@ impl<D: Disk> Writer<D> {
         self.allows_stale_sectors = (self.hooks.allows_stale_sectors)();
         self.head.generation = next;
         self.head.sector = 0;
+        self.zeroed_sectors = 0;
         self.shared.enter_segment(self.head.generation);
         Ok(())
     }
 
-    /// Zeroes the next segment on another thread, once a quarter of this one is used.
+    /// Where earlier versions require it, zeroes the next segment on another thread, once a quarter of this one is used.
     fn prepare_early(&mut self) {
         let quarter = self.segments.geometry().sectors() / 4;
-        let is_wanted =
-            !self.allows_stale_sectors || self.is_worth_zeroing(self.head.generation + 1);
-        let is_due = self.head.sector >= quarter && is_wanted;
+        let is_due = self.head.sector >= quarter && !self.allows_stale_sectors;
         if self.preparing.is_some() || !is_due || self.free_segments() == 0 {
             return;
         }
         let (segments, generation) = (self.segments.clone(), self.head.generation + 1);
         let thread = thread::spawn("log-prepare", move || segments.zero(generation));
-        // If no thread can be started, `roll` zeroes the segment where that is required.
+        // If no thread can be started, `roll` zeroes the segment.
         self.preparing = thread.ok();
     }
 }
