@@ -20,7 +20,7 @@ jobs:
         checks:
           - fmt imports clippy generated workflow charts test compat
           - python outbox go conformance typescript azure ipv6 ui site sign-in
-          - sim soak memory instructions compat-clients work packages
+          - sim soak memory optimized instructions compat-clients work packages
           - operator images e2e
     steps:
       - uses: actions/checkout@v5

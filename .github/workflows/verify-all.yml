@@ -14,7 +14,7 @@ jobs:
         # A job may run for six hours at most. `cargo verify workflow` fails if a check is missing here.
         checks:
           - fmt imports clippy generated workflow charts test
-          - upgrade compat compat-clients semver manuals memory instructions soak porcupine
+          - upgrade compat compat-clients semver manuals memory optimized instructions soak porcupine
           - python outbox go conformance typescript azure ipv6 ui site sign-in keycloak work packages
           - sim planted
           - images containerfile release

@@ -122,6 +122,7 @@ pub fn checks() -> Vec<Check> {
             "compat" [Docs] "the protocol, clients, CRDs, charts, flags and metrics keep what each supported version had" => |_| compat::check();
             "semver" [Time] "the Rust crates keep what each supported version had" => |_| compat::check_crates();
             "sim" [] "deterministic simulation: a sample of seeds; with --all, until every milestone is reached" => |coverage| sim::search(Coverage::seed(coverage));
+            "optimized" [] "`taskstore` compiles as for `cargo install`" => |_| instructions::build();
         }
         Alone {
             "memory" [Root] "overload of members under a real memory limit" => |coverage| memory::check(Coverage::seed(coverage));

@@ -37,11 +37,15 @@ pub async fn as_in_image(name: &str) -> Result<PathBuf> {
     binary(name, &["--workspace", "--profile=image", &target, &flags]).await
 }
 
-/// Builds `taskstore` as `cargo install` does, but with symbols.
+/// Cargo's arguments for a build like that of `cargo install`, but with symbols.
+pub const RELEASE_WITH_SYMBOLS: [&str; 3] = [
+    "--package=taskstore-node",
+    "--release",
+    "--config=profile.release.strip='none'",
+];
+
 pub async fn release_with_symbols() -> Result<PathBuf> {
-    let symbols = "--config=profile.release.strip='none'";
-    let arguments = ["--package=taskstore-node", "--release", symbols];
-    binary("taskstore", &arguments).await
+    binary("taskstore", &RELEASE_WITH_SYMBOLS).await
 }
 
 async fn binary(name: &str, arguments: &[&str]) -> Result<PathBuf> {
