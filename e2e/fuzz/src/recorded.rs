@@ -19,7 +19,7 @@ use storage::snapshot::PayloadSource;
 use storage::types::{Entry, EntryBytes, MemberId, MemberName, Membership};
 
 const FIRST_LOG: &[u8] = include_bytes!("../../../node/state/src/tests/recorded/level-1.log");
-const LATEST_LOG: &[u8] = include_bytes!("../../../node/state/src/tests/recorded/level-9.log");
+const LATEST_LOG: &[u8] = include_bytes!("../../../node/state/src/tests/recorded/level-10.log");
 /// This many entries leave a state of a few kilobytes.
 const ENTRIES_PER_STATE: usize = 40;
 

@@ -16,7 +16,7 @@ impl Level {
     /// The level of a store that never raised it.
     pub const FIRST: Level = Level(1);
     /// The highest level that has been released. A higher one may still change.
-    pub const FROZEN: Level = Level(9);
+    pub const FROZEN: Level = Level(10);
     /// The highest level that this version supports.
     pub const LATEST: Level = Level(10);
     /// From this level on, a store keeps its level after an upgrade, so that the upgrade can be reverted.

@@ -18,6 +18,7 @@ use crate::model::{
 use crate::query::Selection;
 use crate::testing::golden::Golden;
 
+mod level_10;
 mod level_6;
 mod level_7;
 mod level_8;
@@ -308,6 +309,7 @@ fn encodings_match_the_golden_file() {
     level_7::encodings(&mut golden);
     level_8::encodings(&mut golden);
     level_9::encodings(&mut golden);
+    level_10::encodings(&mut golden);
     golden.check(include_str!("golden.txt"));
 }
 

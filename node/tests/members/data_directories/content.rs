@@ -163,6 +163,15 @@ pub async fn check(cluster: &Cluster, level: Level) {
             "{first:?}"
         );
     }
+    if level.has(Feature::WorkflowStatus) {
+        let request = v1::GetWorkflowRequest {
+            namespace: "shop".into(),
+            id: "charge".into(),
+            ..Default::default()
+        };
+        let workflow = client.call(request).await.unwrap();
+        assert_eq!(workflow.status(), v1::WorkflowStatus::Running);
+    }
     if level.has(Feature::FanOut) {
         fan_out::check(cluster, "in-snapshot").await;
         fan_out::check(cluster, "in-log").await;

@@ -120,6 +120,11 @@ async fn level_9_opens_whole() {
     opens_whole(unpack(Level(9)), Level(9)).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn level_10_opens_whole() {
+    opens_whole(unpack(Level(10)), Level(10)).await;
+}
+
 /// With `TASKSTORE_RECORD=BINARY`, tests that binary's directory instead, and saves it as the archive of its level.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]

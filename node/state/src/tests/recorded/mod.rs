@@ -50,6 +50,7 @@ const LOGS: [&[u8]; Level::FROZEN.0 as usize] = [
     include_bytes!("level-7.log"),
     include_bytes!("level-8.log"),
     include_bytes!("level-9.log"),
+    include_bytes!("level-10.log"),
 ];
 
 fn half_hash(state: &State) -> u64 {
