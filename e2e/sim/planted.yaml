@@ -5,13 +5,14 @@
   seed: 2
   edits:
     - file: node/storage/src/log/writer.rs
-      find: let written = segments.write(Step::FrameWrite, generation, sector, bytes);
+      find: let frame_bytes = bytes.len();
       replace: |
-        let early = if BUG { segments.sync(Step::FrameSync, generation) } else { Ok(()) };
-        let written = early.and_then(|()| segments.write(Step::FrameWrite, generation, sector, bytes));
+        let frame_bytes = bytes.len();
+        let early = if BUG { self.segments.sync(Step::FrameSync, generation) } else { Ok(()) };
+        early.map_err(|e| ("log fsync", e))?;
     - file: node/storage/src/log/writer.rs
-      find: let synced = segments.sync(Step::FrameSync, generation);
-      replace: let synced = if BUG { Ok(()) } else { segments.sync(Step::FrameSync, generation) };
+      find: let synced = self.segments.sync(Step::FrameSync, generation);
+      replace: let synced = if BUG { Ok(()) } else { self.segments.sync(Step::FrameSync, generation) };
 - name: snapshot-rename-not-synced
   seed: 10
   edits:
