@@ -238,6 +238,11 @@ impl<D: Disk> Segments<D> {
         self.write_at(step, self.file(generation), bytes, offset)
     }
 
+    /// Writes a frame, or the zeros after it.
+    pub fn write_frame(&self, generation: u32, sector: usize, bytes: &[u8]) -> io::Result<()> {
+        self.write(Step::FrameWrite, generation, sector, bytes)
+    }
+
     /// Writes zeros after a frame, which are synced with it.
     pub fn write_zeros(&self, generation: u32, mut sectors: Range<usize>) -> io::Result<()> {
         let zeros = vec![0; ZERO_CHUNK_BYTES];
@@ -245,7 +250,7 @@ impl<D: Disk> Segments<D> {
             let chunk_end = (sectors.start + 1).next_multiple_of(ZERO_CHUNK_BYTES / SECTOR_BYTES);
             let end = chunk_end.min(sectors.end);
             let chunk = &zeros[..(end - sectors.start) * SECTOR_BYTES];
-            self.write(Step::FrameWrite, generation, sectors.start, chunk)?;
+            self.write_frame(generation, sectors.start, chunk)?;
             sectors.start = end;
         }
         Ok(())

@@ -200,7 +200,7 @@ impl<D: Disk> Writer<D> {
         let (generation, sector) = (position.generation, position.sector);
         let frame_bytes = bytes.len();
         self.segments
-            .write(Step::FrameWrite, generation, sector, bytes)
+            .write_frame(generation, sector, bytes)
             .and_then(|()| self.zero_ahead(sectors))
             .map_err(|e| ("log write", e))?;
         let synced = self.segments.sync(Step::FrameSync, generation);
