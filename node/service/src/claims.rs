@@ -7,9 +7,9 @@
 //!            └──────────────────────┘                       └─▶ release proposed
 //! ```
 //!
-//! A proposed create announces the tasks that it will add. Claims waiting for them are proposed right after it, so that
-//! a single entry both creates and leases a task. A claim that is applied before the create, or after a rejected one,
-//! is parked again.
+//! A proposed create announces the tasks that it will add, and is held until the claims waiting for them are queued
+//! behind it. So a single entry both creates and leases a task. A claim that gets nothing, for example because the
+//! create was rejected, is parked again.
 //!
 //! One dispatcher task owns all waiters. It reserves available tasks for the claims in flight, so a thousand waiters
 //! for one new task cost one entry. When this member loses leadership, all waiters fail at once.
@@ -28,6 +28,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, unfold};
 use futures::{StreamExt, poll};
@@ -41,7 +42,7 @@ use self::parked::Parked;
 use self::reservations::{Reservation, Reservations};
 use crate::error::{AttemptError, flatten, overloaded};
 use crate::fast_map::FastMap;
-use crate::proposer::Proposer;
+use crate::proposer::{self, Hold, Proposer};
 use crate::request::Error;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
@@ -66,10 +67,17 @@ struct Waiter {
     call: Call,
 }
 
+/// The number of tasks that a queued command will create in each queue.
+struct Expected {
+    tasks: Vec<(QueueKey, u64)>,
+    hold: Hold,
+}
+
 #[derive(Clone)]
 pub struct Claims {
+    proposer: Proposer,
     waiters: mpsc::Sender<Waiter>,
-    expected: mpsc::Sender<(QueueKey, u64)>,
+    expected: mpsc::Sender<Expected>,
     parked: Arc<AtomicU64>,
     calls: Arc<Calls>,
 }
@@ -87,7 +95,7 @@ impl Claims {
         let dispatcher = Dispatcher {
             consensus,
             state,
-            proposer,
+            proposer: proposer.clone(),
             parked: Parked::default(),
             parked_max,
             reservations: Reservations::default(),
@@ -100,6 +108,7 @@ impl Claims {
         let parked = dispatcher.parked_count.clone();
         tokio::spawn(dispatcher.run(incoming, expected_rx));
         Claims {
+            proposer,
             waiters,
             expected,
             parked,
@@ -111,15 +120,23 @@ impl Claims {
         self.parked.load(Ordering::Relaxed)
     }
 
-    /// Announces the tasks of a command that was just proposed to the claims waiting for them.
-    pub(super) fn expect(&self, command: &Command) {
-        if self.parked() == 0 {
-            return;
+    /// Queues a command, ahead of the claims that wait for its tasks.
+    pub(super) fn queue_ahead(
+        &self,
+        command: &Command,
+        encoded: Bytes,
+    ) -> Result<proposer::Receiver, Error> {
+        let tasks = match self.parked() {
+            0 => Vec::new(),
+            _ => expected::created_by(command),
+        };
+        if tasks.is_empty() {
+            return self.proposer.queue(encoded);
         }
-        for tasks in expected::created_by(command) {
-            // If the channel is full, the claims are proposed once the tasks exist.
-            let _ = self.expected.try_send(tasks);
-        }
+        let (outcome, hold) = self.proposer.queue_held(encoded)?;
+        // If the channel is full, the claims are proposed once the tasks exist.
+        let _ = self.expected.try_send(Expected { tasks, hold });
+        Ok(outcome)
     }
 
     /// Submits a claim that waits until `deadline` at most. At the limit of waiting claims, the namespace with the
@@ -188,7 +205,7 @@ impl Dispatcher {
     async fn run(
         mut self,
         mut incoming: mpsc::Receiver<Waiter>,
-        mut expected: mpsc::Receiver<(QueueKey, u64)>,
+        mut expected: mpsc::Receiver<Expected>,
     ) {
         // The loop runs for nearly every claim, so its sources outlive an iteration and are polled only when woken.
         let mut roles = pin!(unfold(self.consensus.watch_role(), |mut role| async {
@@ -220,7 +237,10 @@ impl Dispatcher {
                         self.admit(waiter);
                     }
                 }
-                Some((queue, tasks)) = creates.next(|cx| expected.poll_recv(cx)) => self.send_early(&queue, tasks),
+                Some(Expected { tasks, hold }) = creates.next(|cx| expected.poll_recv(cx)) => {
+                    tasks.into_iter().for_each(|(queue, tasks)| self.send_early(&queue, tasks));
+                    drop(hold);
+                }
                 Some(done) = self.outcomes.next(|cx| self.in_flight.poll_next_unpin(cx)), if !self.in_flight.is_empty() => {
                     self.complete(done);
                     // Complete all claims of the same entry together.

@@ -39,7 +39,14 @@ struct Proposal {
     command: Bytes,
     /// The most tasks that its outcome can have, if it is a claim.
     claimed_tasks: usize,
+    /// Closes when the command's `Hold` is dropped.
+    held: Option<oneshot::Receiver<()>>,
     reply: Reply,
+}
+
+/// Until this is dropped, its command starts no entry. Commands queued meanwhile can share that entry.
+pub struct Hold {
+    _release: oneshot::Sender<()>,
 }
 
 #[derive(Clone)]
@@ -91,7 +98,7 @@ impl Proposer {
             false => claim.tasks_max as usize,
         };
         let command = self.encode(&Command::Claim(claim.clone()), None)?;
-        self.send(command, claimed_tasks)
+        self.send(command, claimed_tasks, None)
     }
 
     /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
@@ -108,16 +115,29 @@ impl Proposer {
 
     /// Queues a command that `encode` has returned.
     pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
-        self.send(command, 0)
+        self.send(command, 0, None)
     }
 
-    fn send(&self, command: Bytes, claimed_tasks: usize) -> Result<Receiver, Error> {
+    /// Like `queue`. All later commands wait for the hold too, so drop it soon.
+    pub(crate) fn queue_held(&self, command: Bytes) -> Result<(Receiver, Hold), Error> {
+        let (release, held) = oneshot::channel();
+        let outcome = self.send(command, 0, Some(held))?;
+        Ok((outcome, Hold { _release: release }))
+    }
+
+    fn send(
+        &self,
+        command: Bytes,
+        claimed_tasks: usize,
+        held: Option<oneshot::Receiver<()>>,
+    ) -> Result<Receiver, Error> {
         let slot = self.queue.try_reserve().map_err(|_| too_many_proposals())?;
         let (reply, outcome) = oneshot::channel();
         self.pool.charge(command.len());
         slot.send(Proposal {
             command,
             claimed_tasks,
+            held,
             reply,
         });
         // The proposer task holds one more command while it waits.
@@ -158,13 +178,16 @@ async fn run(
     let mut overflow: Option<Proposal> = None;
     let mut newest_at = Instant::now();
     loop {
-        let first = match overflow.take() {
+        let mut first = match overflow.take() {
             Some(proposal) => proposal,
             None => match waiting.recv().await {
                 Some(proposal) => proposal,
                 None => return,
             },
         };
+        if let Some(held) = first.held.take() {
+            let _ = held.await;
+        }
         let is_alone = pipeline.has_one_writer();
         let has_slot = wait_for_pipeline(&pipeline, newest_at, &waiting, &consensus).await;
         if !is_alone {

@@ -72,9 +72,7 @@ impl Leader {
         if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
             Box::pin(self.throttle(encoded.len(), deadline)).await?;
         }
-        let outcome = self.proposer.queue(encoded)?;
-        self.claims.expect(command);
-        Ok(outcome)
+        Ok(self.claims.queue_ahead(command, encoded)?)
     }
 
     /// Waits for the log's rate limiter, which slows creates for a snapshot or a follower. Settles are never throttled.

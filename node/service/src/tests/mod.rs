@@ -921,8 +921,7 @@ async fn a_waiting_claim_gets_its_task_with_the_entry_that_creates_it() {
         assert_eq!(tasks(waiting.await.unwrap()).len(), 1);
         entries.push(cluster.last_applied(leader) - before);
     }
-    // On a busy machine, the create may be proposed alone.
-    assert!(entries.contains(&1), "{entries:?}");
+    assert_eq!(entries, [1; 20]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
