@@ -192,12 +192,13 @@ def test_large_values_affect_no_other_call(driver: Driver, proxy: Proxy) -> None
         driver.value(call)
     assert driver.client == "rust" or not was_shared(proxy, "write", "large")
 
-    def run() -> bool:
-        found = [driver.value(call)["value"] for call in driver.burst(gets(*KEYS, *large, KEYS[0]))]
-        assert found == [*["1"] * CALLS, *[value] * len(large), "1"]
-        return any(not one.is_json or all(map(one.mentions, large)) for one in proxy.seen("get_records"))
+    def run(keys: list[str]) -> bool:
+        found = [driver.value(call)["value"] for call in driver.burst(gets(*KEYS, *keys, KEYS[0]))]
+        assert found == [*["1"] * CALLS, *[value] * len(keys), "1"]
+        return any(all(map(one.mentions, keys)) for one in proxy.seen("get_records"))
 
-    until(run, "a get of more than fits in one response")
+    until(partial(run, large[:3]), "a response larger than an HTTP/2 window")
+    until(partial(run, large), "a get of more than fits in one response")
 
 
 def test_get_never_joins_a_request_in_flight(driver: Driver, proxy: Proxy) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, SETTINGS = 0, 1, 4
+DATA, HEADERS, SETTINGS, WINDOW_UPDATE = 0, 1, 4, 8
 END_STREAM, END_HEADERS = 1, 4
 FRAME_HEAD_BYTES = 9
 FRAME_BYTES_MAX = 16_384
@@ -73,9 +73,13 @@ class Frame(NamedTuple):
         return head + self.payload
 
 
-def data_frames(message: bytes) -> bytes:
-    """Return the frames that carry a gRPC message on a connection's first stream."""
-    data = b"\0" + len(message).to_bytes(4) + message
+def length_prefixed(message: bytes) -> bytes:
+    """Return a gRPC message as it is sent on a stream."""
+    return b"\0" + len(message).to_bytes(4) + message
+
+
+def data_frames(data: bytes) -> bytes:
+    """Return the frames that carry data on a connection's first stream."""
     starts = range(0, len(data), FRAME_BYTES_MAX)
     return b"".join(Frame(DATA, 0, 1, data[at : at + FRAME_BYTES_MAX]).encode() for at in starts)
 
@@ -103,7 +107,7 @@ def call(connection: socket.socket, path: str, request: bytes) -> bool:
         PREFACE
         + Frame(SETTINGS, 0, 0, b"").encode()
         + Frame(HEADERS, END_HEADERS, 1, block.encode()).encode()
-        + data_frames(request)
+        + data_frames(length_prefixed(request))
         + Frame(DATA, END_STREAM, 1, b"").encode()
     )
     with connection.makefile("rb") as reader:

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import parse_qsl
 
-from . import grpc, operations
+from . import flow_control, grpc, operations
 from .cluster import Cluster
 from .faults import STATUSES, Forward, Rejected, Request, Response, Served
 
@@ -124,9 +124,11 @@ class GrpcRelay(Relay):
     _calls: dict[int, asyncio.Task[None]] = field(default_factory=dict)
     _replies: dict[int, asyncio.Future[bytes]] = field(default_factory=dict)
     _is_established: asyncio.Event = field(default_factory=asyncio.Event)
+    _reply_sender: flow_control.Sender = field(init=False)
 
     async def run(self, first: bytes) -> None:
         """Relay both directions."""
+        self._reply_sender = flow_control.Sender(self.to_client)
         self.to_member.write(first + await self.from_client.readexactly(len(grpc.PREFACE) - len(first)))
         self.tasks.create_task(self._copy(self.from_member, self.to_client, self._on_reply))
         await self._copy(self.from_client, self.to_member, self._on_call)
@@ -134,19 +136,24 @@ class GrpcRelay(Relay):
     async def _copy(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, on_message: Callable[[bytes], None]
     ) -> None:
-        buffer = bytearray()
+        buffer, is_from_client = bytearray(), reader is self.from_client
         while True:
             head = await reader.readexactly(grpc.FRAME_HEAD_BYTES)
             frame = grpc.Frame.parse(head, await reader.readexactly(int.from_bytes(head[:3])))
             if frame.kind == grpc.DATA and self._is_call_stream is None:
                 self._is_call_stream = b"/taskstore.v1." in frame.payload[:32]
+            if is_from_client:
+                self._reply_sender.observe(frame)
             if frame.kind == grpc.DATA and frame.payload and self._is_call_stream:
+                if not is_from_client:
+                    # The proxy waits for whole replies, and one can be larger than the client's window.
+                    self.to_member.write(flow_control.window_updates(len(frame.payload)))
                 buffer += frame.payload
                 for message in grpc.take_messages(buffer):
                     on_message(message)
-            else:
+            elif not (frame.kind == grpc.WINDOW_UPDATE and is_from_client and self._is_call_stream):
                 writer.write(frame.encode())
-            if frame.kind == grpc.HEADERS and reader is self.from_member:
+            if frame.kind == grpc.HEADERS and not is_from_client:
                 self._is_established.set()
 
     def _on_call(self, message: bytes) -> None:
@@ -154,7 +161,7 @@ class GrpcRelay(Relay):
         number, method = call[1], call.get(2, b"").decode()
         if not method:
             self._calls[number].cancel()
-            self.to_member.write(grpc.data_frames(message))
+            self._send_to_member(message)
             return
         self._token = call.get(6, b"").decode() or self._token
         operation = operations.of_method(method)
@@ -167,6 +174,9 @@ class GrpcRelay(Relay):
         request = Request(operation, actions, content, call.get(4, 0), self._token, self.number, wait_ms)
         self._calls[number] = self.tasks.create_task(self._exchange(number, request, message))
 
+    def _send_to_member(self, message: bytes) -> None:
+        self.to_member.write(grpc.data_frames(grpc.length_prefixed(message)))
+
     def _on_reply(self, message: bytes) -> None:
         reply = self._replies[dict(grpc.decode(message))[1]]
         if not reply.done():
@@ -176,7 +186,7 @@ class GrpcRelay(Relay):
         reply = self._replies[number] = asyncio.Future()
 
         async def forward() -> Served:
-            self.to_member.write(grpc.data_frames(message))
+            self._send_to_member(message)
             return Served(dict(grpc.decode(await reply)).get(2, b""), is_json=False)
 
         response = await self.handle(request, forward)
@@ -185,7 +195,7 @@ class GrpcRelay(Relay):
             fields: dict[int, int | bytes] = {1: number, 3: _status(response.reason)}
         else:
             fields = {**dict(grpc.decode(await reply)), 2: response.body}
-        self.to_client.write(grpc.data_frames(grpc.encode(*fields.items())))
+        self._reply_sender.send(grpc.encode(*fields.items()))
 
 
 def _status(reason: str) -> bytes:
