@@ -6,7 +6,7 @@ use limits::LOG_BUDGET_BYTES_MIN;
 use load::queue::Queue;
 use taskstore_api::{Records, v1};
 
-use crate::support::{CLUSTER, Cluster, TASKSTORE, claim, create};
+use crate::support::{CLUSTER, Cluster, TASKSTORE, Tmpfs, claim, create};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
@@ -161,7 +161,13 @@ async fn a_returning_member_is_sent_neither_its_own_payloads_nor_those_of_finish
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_log_grows_with_the_state_and_keeps_its_size_after_a_restart() {
-    let mut cluster = Cluster::serving(1).await;
+    let mut cluster = Cluster::without_members(CLUSTER);
+    cluster.add(member_id(1, 1)).unwrap();
+    cluster.kill(0);
+    // A log grows only while a sixth of its volume stays free.
+    let volume = Tmpfs::mount(&cluster.data_dir(0), 4 << 30);
+    cluster.start_within(0, &mut volume.enter());
+    cluster.bootstrap().await.unwrap();
     let records = Records::new(cluster.client(&[0]), "ns");
     let value = "x".repeat(1_000_000);
     for number in 0..48 {
@@ -177,7 +183,7 @@ async fn the_log_grows_with_the_state_and_keeps_its_size_after_a_restart() {
                 .contains(&doubled)
         };
         cluster.until_true("the log has grown", has_grown).await;
-        cluster.start(0);
+        cluster.start_within(0, &mut volume.enter());
         cluster.until_ready(0).await;
     }
 }

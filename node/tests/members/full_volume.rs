@@ -2,15 +2,13 @@
 //! for the member's process alone.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use cluster::member_id;
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::support::{Cluster, TIMEOUT, claim, complete, create_with, lease_of};
+use crate::support::{Cluster, TIMEOUT, Tmpfs, claim, complete, create_with, lease_of};
 
 const PAYLOAD_BYTES: usize = 256 << 10;
-const SCRIPT: &str = r#"mount -t tmpfs -o size="$1" tmpfs "$2" && shift 2 && exec "$@""#;
 
 fn payload(number: u64) -> Vec<u8> {
     number.to_le_bytes().repeat(PAYLOAD_BYTES / 8)
@@ -41,15 +39,9 @@ async fn fill_and_drain(volume_bytes: usize) -> usize {
     cluster.arguments = vec![format!("--log-budget-bytes={}", volume_bytes / 10)];
     cluster.add(member_id(1, 1)).unwrap();
     cluster.kill(0);
-    std::fs::create_dir_all(cluster.data_dir(0)).unwrap();
-    let mut command = Command::new("unshare");
-    command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
-    command.args(["--mount", "sh", "-c", SCRIPT, "full-volume"]);
     // A file system keeps about this much for itself.
-    command
-        .arg((volume_bytes / 100 * 97).to_string())
-        .arg(cluster.data_dir(0));
-    cluster.start_within(0, &mut command);
+    let volume = Tmpfs::mount(&cluster.data_dir(0), volume_bytes / 100 * 97);
+    cluster.start_within(0, &mut volume.enter());
     cluster.bootstrap().await.unwrap();
     let (client, mut tasks) = (cluster.client(&[0]).with_deadline(TIMEOUT), BTreeSet::new());
     fill(&cluster, &client, &mut tasks).await;

@@ -6,6 +6,7 @@ mod hashes;
 mod load;
 mod requests;
 mod standby;
+mod tmpfs;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ pub use self::hashes::*;
 pub use self::load::*;
 pub use self::requests::*;
 pub use self::standby::*;
+pub use self::tmpfs::*;
 
 pub const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
 /// A binary that simulates the next version.
