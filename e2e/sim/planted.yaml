@@ -98,7 +98,7 @@
         reached.segments += 1;
 
 - name: voter-removed-without-quorum
-  seed: 122
+  seed: 173
   edits:
     - file: operator/src/world/quorum.rs
       find: (alive < needed).then_some((alive, needed))
@@ -227,7 +227,7 @@
       replace: self.header.meta.feature_level.has(Feature::Checkpoints) && !BUG
 - name: lag-counted-in-entries
   violates: Lag
-  seed: 8
+  seed: 16
   edits:
     - file: node/member/src/replication/follower.rs
       find: "!self.is_stalled"
@@ -470,7 +470,7 @@
       replace: if !BUG { file.sync(Step::SnapshotSync)?; }
 - name: install-not-marked
   violates: NoCrash
-  seed: 10
+  seed: 26
   edits:
     - file: node/storage/src/snapshot.rs
       find: rename(Step::MarkerRename, &arrived.marker, &marker)?;

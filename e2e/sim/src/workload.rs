@@ -304,13 +304,18 @@ impl Client {
 
     /// Writes a log's worth of entries, or fewer if the store stops accepting them.
     pub async fn fill_log(&self) {
+        // A single writer takes so long that a leader with stalled snapshots transfers its leadership first.
+        const WRITERS: usize = 8;
         let bytes = limits::EXTEND_PROGRESS_BYTES_MAX;
-        for _ in 0..limits::LOG_BUDGET_BYTES_MIN as usize / bytes {
-            let written = timeout(Duration::from_secs(2), self.extend_unknown_lease(bytes));
-            if written.await != Ok(true) {
-                return;
+        let write = async |_| {
+            for _ in 0..limits::LOG_BUDGET_BYTES_MIN as usize / bytes / WRITERS {
+                let written = timeout(Duration::from_secs(2), self.extend_unknown_lease(bytes));
+                if written.await != Ok(true) {
+                    return;
+                }
             }
-        }
+        };
+        join_all((0..WRITERS).map(write)).await;
     }
 
     pub async fn tasks(&self) -> Result<BTreeMap<String, v1::Task>, CallError> {
