@@ -20,7 +20,7 @@
       find: sync_directory(Step::PublishSync, &self.dir)?;
       replace: if !BUG { sync_directory(Step::PublishSync, &self.dir)?; }
 - name: read-without-quorum
-  seed: 115
+  seed: 127
   edits:
     - file: node/service/src/leader/mod.rs
       find: let confirmed = Box::pin(self.consensus.confirm_leadership());
