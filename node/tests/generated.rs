@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::builder::StyledStr;
 use clap::{Arg, Command, CommandFactory};
-use taskstore::cli::Cli;
+use cli::Cli;
 
 const INTRO: &str = "\
 # CLI reference

@@ -460,7 +460,7 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
 #[tokio::test]
 async fn the_command_line_creates_a_task() {
     use clap::Parser;
-    use taskstore::cli::{Cli, Command as Subcommand, task};
+    use cli::{Cli, Command as Subcommand, task};
     let port = port(Security::Plain, 16).await;
     port.gate.through.add_permits(1);
     for (words, code) in [

@@ -23,7 +23,6 @@ fn modules_of_the_node_import_one_way() {
     for dir in crates.filter(|it| it.join("Cargo.toml").exists() && !it.ends_with("bench")) {
         assert_no_cycles(dir.join("src").to_str().unwrap(), 0);
     }
-    assert_no_cycles("node/src", 0);
 }
 
 #[test]

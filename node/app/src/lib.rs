@@ -68,7 +68,13 @@ pub struct Shutdown {
 }
 
 /// Runs a member until shutdown, or until its disk fails.
-pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
+///
+/// An unboxed future would be compiled in the caller's crate, which images optimise for size.
+pub fn run(config: Config, shutdown: Shutdown) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    run_until_shutdown(config, shutdown).boxed_local()
+}
+
+async fn run_until_shutdown(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate()?;
     let tls = Arc::new(TlsStore::load(&config.tls_dir).context("certificates")?);
     let metrics = Arc::new(Metrics::default());

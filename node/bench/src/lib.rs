@@ -17,6 +17,7 @@ use std::fmt::Arguments;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use tracing::subscriber::NoSubscriber;
 
@@ -150,12 +151,14 @@ pub enum Protocol {
 }
 
 /// Runs the selected scenarios. A local cluster runs the current executable, which must be `taskstore`.
-pub async fn run(
+///
+/// An unboxed future would be compiled in the caller's crate, which images optimise for size.
+pub fn run(
     options: Options,
     existing: Option<ExistingStore>,
     print: PrintLine,
-) -> anyhow::Result<()> {
+) -> LocalBoxFuture<'static, anyhow::Result<()>> {
     // Match real applications: without any subscriber, libraries format spans for the `log` crate.
     let _ = tracing::subscriber::set_global_default(NoSubscriber::default());
-    scenarios::run(options, existing, print).await
+    Box::pin(scenarios::run(options, existing, print))
 }

@@ -21,7 +21,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     storage::faults::plant(|_, entry| entry.commands.iter_mut().for_each(visit));
-    taskstore::cli::main()
+    cli::main()
 }
 
 fn visit(command: &mut Command) {

@@ -19,5 +19,5 @@ fn main() -> ExitCode {
         }
         _ => false,
     });
-    taskstore::cli::main()
+    cli::main()
 }

@@ -80,7 +80,7 @@ fn required(path: &str, flag: &str) -> &'static str {
 #[ignore = "slow"]
 fn every_flag_is_named_in_its_errors() {
     let store = Store::start();
-    let cli = taskstore::cli::Cli::command();
+    let cli = cli::Cli::command();
     let commands = COMMANDS.map(|name| cli.find_subcommand(name).unwrap());
     let (mut faults, mut rejected) = (Vec::new(), 0);
     for (path, arg) in commands.into_iter().flat_map(|it| flags(it, "")) {

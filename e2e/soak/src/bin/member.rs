@@ -23,5 +23,5 @@ fn main() -> io::Result<ExitCode> {
             let _ = stream.write_all(&(ALLOCATOR.allocated() as u64).to_be_bytes());
         }
     });
-    Ok(taskstore::cli::main())
+    Ok(cli::main())
 }

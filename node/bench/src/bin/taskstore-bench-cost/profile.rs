@@ -10,7 +10,7 @@ pub const COMPONENTS: [(&str, &[&str]); 15] = [
     ("service", &["taskstore_service::", "prometheus_client::"]),
     (
         "server",
-        &["taskstore_server::", "taskstore_app::", "taskstore::"],
+        &["taskstore_server::", "taskstore_app::", "taskstore_cli::"],
     ),
     (
         "client, bench",
