@@ -26,7 +26,7 @@
       find: let confirmed = Box::pin(self.consensus.confirm_leadership());
       replace: if BUG { return Ok(()); } let confirmed = Box::pin(self.consensus.confirm_leadership());
 - name: clearance-not-checked-again
-  seed: 194
+  seed: 146
   edits:
     - file: node/service/src/leader/mod.rs
       find: match self.gate.has_lost_clearance() {
@@ -41,7 +41,7 @@
             release(&self.call.calls.proposer, &tasks);
         } else if !tasks.is_empty() && !self.call.is_repeat {
 - name: drain-after-failover
-  seed: 114
+  seed: 199
   edits:
     - file: node/member/src/takeover/successor.rs
       find: is_awaited.unwrap_or(false) &&
