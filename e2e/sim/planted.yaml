@@ -20,7 +20,7 @@
       find: sync_directory(Step::PublishSync, &self.dir)?;
       replace: if !BUG { sync_directory(Step::PublishSync, &self.dir)?; }
 - name: read-without-quorum
-  seed: 127
+  seed: 159
   edits:
     - file: node/service/src/leader/mod.rs
       find: let confirmed = Box::pin(self.consensus.confirm_leadership());
@@ -73,8 +73,15 @@
       find: waiter.call.is_repeat = held;
       replace: waiter.call.is_repeat = held && !BUG;
 - name: full-log-holds-writes-without-quorum
-  seed: 123
+  seed: 127
   edits:
+    # A second after the proposer, the router would reject the writes too.
+    - file: node/service/src/router.rs
+      find: self.consensus.liveness().is_leaderless() &&
+      replace: self.consensus.liveness().is_leaderless() && !(self.consensus.role().is_leader() && BUG) &&
+    - file: node/service/src/router.rs
+      find: cannot_lead() =>
+      replace: cannot_lead(), if !BUG =>
     - file: node/service/src/proposer.rs
       find: if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
       replace: |
