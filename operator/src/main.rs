@@ -113,7 +113,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
     let config = Config::infer()
         .await
         .context("no kubeconfig or in-cluster configuration found")?;
-    let mut config = api_server::with_timeouts(config);
+    let mut config = api_server::with_timeouts(api_server::without_unused_roots(config));
     // Hidden retries would delay lease renewals and reconciles.
     config.default_retry = false;
     let client = Client::try_from(config)?;

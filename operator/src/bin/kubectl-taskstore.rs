@@ -99,6 +99,7 @@ async fn run(cli: Cli) -> anyhow::Result<String> {
     let config = config(&cli.connection).await?;
     let namespace = cli.connection.namespace;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
+    let config = api_server::without_unused_roots(config);
     let client = Client::try_from(api_server::with_timeouts(config))?;
     let open = async |cluster: &str| Session::open(client, &namespace, cluster).await;
     match &cli.command {

@@ -1,4 +1,5 @@
-//! Timeouts that detect an unresponsive API server within 30 s, for requests and watches.
+//! Configures connections to the API server. Their timeouts detect an unresponsive one within 30 s, for requests and
+//! watches.
 //!
 //! An API server can die without closing its connections, and HTTP/1 has no ping to tell a dead server from an idle
 //! one. So the server is asked to end each watch after `WATCH_SECONDS`, and a connection that receives nothing for
@@ -22,6 +23,14 @@ const WATCH_SECONDS: u32 = 18;
 pub fn with_timeouts(mut config: Config) -> Config {
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(IDLE_TIMEOUT);
+    config
+}
+
+/// Without a CA, kube loads the system's certificates and fails if there are none, even if it verifies no server.
+pub fn without_unused_roots(mut config: Config) -> Config {
+    if config.accept_invalid_certs || config.cluster_url.scheme_str() == Some("http") {
+        config.root_cert.get_or_insert_default();
+    }
     config
 }
 
