@@ -27,8 +27,7 @@ fn watch() -> Request {
 async fn waiting() -> (Cluster, [JoinHandle<CallResult>; 2]) {
     let cluster = Cluster::start(1).await;
     cluster.serving_leader().await;
-    let raise = Request::Write(Command::SetLevel(Level::LATEST));
-    cluster.call(1, raise).await.unwrap();
+    cluster.raise_level(1, Level::LATEST).await;
     let polls = [claim("early", A_WHILE_MS), watch()];
     let polls = polls.map(|poll| cluster.spawn_call(1, poll, Origin::Client));
     cluster.parked(1, 2).await;

@@ -148,7 +148,8 @@ pub trait Serving {
     fn last_applied(&self, n: u64) -> u64;
     /// Waits until `holds` returns true, checking after each applied entry.
     async fn until(&self, n: u64, holds: impl Fn() -> bool);
-    async fn raise_level(&self, leader: u64);
+    /// Waits for every member, because each checks a request against the level that it has applied.
+    async fn raise_level(&self, leader: u64, level: Level);
     async fn parked(&self, n: u64, count: u64);
 }
 
@@ -201,9 +202,13 @@ impl Serving for Cluster {
         tokio::time::timeout(SOON, held).await.unwrap().unwrap();
     }
 
-    async fn raise_level(&self, leader: u64) {
-        let raised = self.call(leader, Request::Write(Command::SetLevel(Level(2))));
+    async fn raise_level(&self, leader: u64, level: Level) {
+        let raised = self.call(leader, Request::Write(Command::SetLevel(level)));
         raised.await.unwrap();
+        for &n in self.running.keys() {
+            let applied = || self.member(n).store.read(|state| state.feature_level());
+            self.until(n, || applied() >= level).await;
+        }
     }
 
     async fn parked(&self, n: u64, count: u64) {
@@ -491,16 +496,8 @@ async fn an_extended_id_is_rejected_until_all_members_support_it() {
             assert_eq!(cluster.call(n, request).await, rejected);
         }
     }
-    let raised = cluster
-        .member(leader)
-        .application
-        .propose(Command::SetLevel(Level(2)), Instant::now() + SOON);
-    raised.await.unwrap();
+    cluster.raise_level(leader, Level(2)).await;
     for n in members {
-        let store = &cluster.member(n).store;
-        cluster
-            .until(n, || store.read(|state| state.feature_level()) == Level(2))
-            .await;
         cluster.call(n, create("user:42")).await.unwrap();
         cluster.call(n, get.clone()).await.unwrap();
     }
@@ -657,7 +654,7 @@ async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_lar
 async fn a_leader_without_memory_rejects_a_forwarded_conflict_with_a_large_record() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     let large = write("first", vec![], vec![put("large", &"7".repeat(100_000))]);
     let large = Request::Write(Command::Write(large));
     cluster.call(leader, large).await.unwrap();
@@ -728,11 +725,8 @@ async fn at_the_waiter_limit_the_namespace_with_the_most_loses_its_oldest_claim(
 async fn a_long_poll_fails_when_the_leader_is_lost() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     let left = cluster.follower(leader);
-    let store = cluster.member(left).store.clone();
-    let has_risen = || store.read(|state| state.feature_level()) == Level(2);
-    cluster.until(left, has_risen).await;
     let call = ChangesAfter {
         namespace: name("n"),
         prefix: String::new(),
@@ -761,7 +755,7 @@ async fn a_long_poll_fails_when_the_leader_is_lost() {
 async fn waiting_for_a_deleted_task_returns_immediately() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     cluster.call(leader, create("a")).await.unwrap();
     let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
     let seen = cluster.member(leader).store.read(read).unwrap();
@@ -782,7 +776,7 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
     const LEASE_MS: u64 = 60_000;
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     let key = Key::parse("lock").unwrap();
     let effect = Effect::Acquire(Acquire {
         key: key.clone(),
@@ -795,20 +789,11 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
         wait_ms: 0,
     };
     let follower = cluster.follower(leader);
-    let level = || {
-        cluster
-            .member(follower)
-            .store
-            .read(|state| state.feature_level())
-    };
-    cluster.until(follower, || level() == Level(2)).await;
     let first = cluster.call(follower, acquire("a")).await;
     let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
         panic!("no member of level 2 can read {first:?}");
     };
-    let raise = Request::Write(Command::SetLevel(Level(3)));
-    cluster.call(leader, raise).await.unwrap();
-    cluster.until(follower, || level() == Level(3)).await;
+    cluster.raise_level(leader, Level(3)).await;
     let token = written.revision;
     // Each retry's entry advances lease time.
     let again = async |n| {
@@ -842,7 +827,7 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
 async fn an_oversized_command_does_not_hide_the_other_outcomes() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     let small = create_with(&["a".to_owned()], 60_000, b"");
     let large = create_with(&["b".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
     let each = Request::WriteEach(vec![small, large.clone()]);
@@ -868,7 +853,7 @@ const MANY: usize = 25_000;
 async fn an_interrupted_bulk_action_reports_its_progress() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader).await;
+    cluster.raise_level(leader, Level(2)).await;
     let ids: Vec<String> = (0..MANY).map(|number| format!("t{number}")).collect();
     for ids in ids.chunks(BATCH_ITEMS_MAX) {
         let create = Request::Write(create_with(ids, 60_000, b""));
@@ -945,8 +930,7 @@ async fn followers_respond_like_the_leader_at_every_level() {
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
     for level in (1..=Level::LATEST.0).map(Level) {
-        let raise = Request::Write(Command::SetLevel(level));
-        cluster.call(leader, raise).await.unwrap();
+        cluster.raise_level(leader, level).await;
         let id = format!("t{level}");
         let traced = v1::NewTask {
             traceparent: "00-1".into(),
