@@ -149,7 +149,7 @@ mod tests {
             assert!(exported.contains(&format!("# TYPE {name} ")), "{line}");
             // Each pair is the text before a quoted label value, and that value.
             let labels: Vec<&str> = line.split('"').collect();
-            for label in labels.chunks_exact(2) {
+            for label in labels.as_chunks::<2>().0 {
                 let is_known: fn(&str) -> bool = match label[0].trim_start_matches([',', '{']) {
                     head if head.ends_with("condition=") => {
                         |word| ConditionType::parse(word).is_some()

@@ -96,7 +96,7 @@ pub static STATES: LazyLock<Vec<(State, Payloads)>> = LazyLock::new(|| {
             let before = kinds.len();
             kinds.extend(state.tables().rows().map(|row| match row {
                 Row::Task(task) => (None, Some(discriminant(&task.history().phase))),
-                row => (Some(postcard::to_stdvec(&row).unwrap()[0]), None),
+                row => (Some(postcard::to_vec(&row).unwrap()[0]), None),
             }));
             if kinds.len() > before {
                 states.push((state, payloads));

@@ -70,9 +70,10 @@ impl<'a> Content<'a> {
         let (mut file, mut chain) = format::start(&self.header, &self.kind).unwrap();
         let blocks = self.records.chunks(RECORDS_PER_BLOCK);
         for records in blocks.clone() {
-            let block = records
-                .iter()
-                .fold(Vec::new(), |block, it| it.encode(block).unwrap());
+            let mut block = Vec::new();
+            for record in records {
+                record.encode(&mut block);
+            }
             chain = format::chained(&chain, &block);
             file.extend([&(block.len() as u32).to_le_bytes()[..], &block, &chain].concat());
         }

@@ -108,7 +108,7 @@ impl Client {
 
     /// Each round has a name of its own, and may end at any error.
     async fn repeat(&self, workload: Workload) {
-        for number in 0.. {
+        for number in 0..i32::MAX {
             self.pause().await;
             let name = &format!("{}-{workload:?}-{number}", self.name);
             let _ = match workload {
@@ -177,7 +177,7 @@ impl Client {
     }
 
     async fn produce(&self) {
-        for number in 0.. {
+        for number in 0..i32::MAX {
             self.pause().await;
             let (id, is_ordered) = (format!("{}-{number}", self.name), fastrand::u8(..4) == 0);
             let group = if is_ordered {

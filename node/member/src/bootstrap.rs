@@ -40,8 +40,8 @@ pub enum VolumeError {
     WrongPhase(String),
     #[error("the format request is for {requested:?}, but this member is {own:?}")]
     WrongIdentity {
-        requested: v1::Identity,
-        own: v1::Identity,
+        requested: Box<v1::Identity>,
+        own: Box<v1::Identity>,
     },
     #[error("the volume is not blank: the member is {0:?}")]
     NotBlank(Phase),
@@ -92,7 +92,7 @@ impl Member {
     pub async fn format(&self, requested: &v1::Identity) -> Result<(), VolumeError> {
         let own = identity_message(&self.config.member);
         if *requested != own {
-            let requested = requested.clone();
+            let (requested, own) = (Box::new(requested.clone()), Box::new(own));
             return Err(VolumeError::WrongIdentity { requested, own });
         }
         let mut phase = self.health.watch_phase();

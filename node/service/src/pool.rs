@@ -188,7 +188,7 @@ impl Permit {
             && pool
                 .loans
                 .0
-                .fetch_update(Relaxed, Relaxed, within_limit)
+                .try_update(Relaxed, Relaxed, within_limit)
                 .is_ok();
         self.lent_bytes += if is_lent { more } else { 0 };
         is_lent

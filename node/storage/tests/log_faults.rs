@@ -336,7 +336,7 @@ fn unused(image: &Image, frames: &[At]) -> (Places, Places) {
     };
     let (mut zeros, mut stale) = (Vec::new(), Vec::new());
     for (slot, bytes) in image.split_last().unwrap().1.iter().enumerate() {
-        for (number, sector) in bytes.chunks_exact(SECTOR_BYTES).enumerate() {
+        for (number, sector) in bytes.as_chunks::<SECTOR_BYTES>().0.iter().enumerate() {
             match classify(sector, SALT) {
                 Sector::Zero => zeros.push((slot, number)),
                 Sector::Good { .. } if !in_frame(slot, number) => stale.push((slot, number)),

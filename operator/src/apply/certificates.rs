@@ -134,7 +134,7 @@ async fn load(scope: &Scope<'_>, stored: &Secret, cas: Authorities) -> Result {
         let is_good = known.authorities.as_ref() == Some(&cas)
             && facts.cluster_id == scope.cluster_id
             && facts.own_expires - lifetimes.renew_before > now;
-        Some((known.tls.clone()?, facts.own_expires)).filter(|_| is_good)
+        is_good.then_some((known.tls.clone()?, facts.own_expires))
     });
     let (tls, own_expires) = match kept {
         Some(kept) => kept,

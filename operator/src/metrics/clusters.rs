@@ -259,7 +259,7 @@ mod tests {
             assert_eq!(age(&cluster), behind, "{backup}");
             let status = cluster.status.as_mut().and_then(|it| it.backup.as_mut());
             status.expect("it is there").unshipped_since = Some(Time(at("2026-01-02T03:00:05Z")));
-            let cannot = Some((true, 5)).filter(|_| shipping == shipped);
+            let cannot = (shipping == shipped).then_some((true, 5));
             assert_eq!(age(&cluster), cannot.or(behind), "{backup}");
             cluster.status = None;
             assert_eq!(age(&cluster), empty, "{backup}");

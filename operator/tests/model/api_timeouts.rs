@@ -41,7 +41,7 @@ fn respond(uri: &Uri, watches: &AtomicU32) -> Body {
     let object = json!({"metadata": {"name": "news", "resourceVersion": "2"}});
     let added = json!({"type": "ADDED", "object": object});
     let line = Ok::<_, Infallible>(format!("{added}\n"));
-    let news = Some(line).filter(|_| watches.fetch_add(1, Ordering::Relaxed) > 0);
+    let news = (watches.fetch_add(1, Ordering::Relaxed) > 0).then_some(line);
     Body::from_stream(stream::iter(news).chain(stream::pending()))
 }
 

@@ -4,7 +4,7 @@
 use crate::snapshot_files::{Content, bytes_of, checkpoints, load, open, unless_damaged};
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let seed = |(file, payloads)| [postcard::to_stdvec(&payloads).unwrap(), file].concat();
+    let seed = |(file, payloads)| [postcard::to_vec(&payloads).unwrap(), file].concat();
     checkpoints().map(seed).collect()
 }
 

@@ -24,10 +24,12 @@ pub fn run(input: &[u8]) -> Option<()> {
     let dir = tempfile::tempdir().unwrap();
     let store = empty_store(dir.path());
     let mut receiver = DeltaReceiver::begin(&store);
-    let start = postcard::to_stdvec(&(&content.header, input.len())).unwrap();
+    let start = postcard::to_vec(&(&content.header, input.len())).unwrap();
     unless_damaged(receiver.write(&start))?;
     for record in &content.records {
-        unless_damaged(receiver.write(&record.encode(Vec::new()).unwrap()))?;
+        let mut chunk = Vec::new();
+        record.encode(&mut chunk);
+        unless_damaged(receiver.write(&chunk))?;
     }
     let checkpoint = unless_damaged(receiver.finish())?;
     assert_eq!(checkpoint.header.state_hash, content.header.state_hash);

@@ -42,9 +42,9 @@ pub static TARGETS: &[Target] = targets! {
 
 /// Compares the second encoding with the first, because the input need not be canonical.
 fn round_trip<T: Serialize + DeserializeOwned>(input: &[u8]) -> Option<()> {
-    let first = postcard::to_stdvec(&postcard::from_bytes::<T>(input).ok()?).unwrap();
+    let first = postcard::to_vec(&postcard::from_bytes::<T>(input).ok()?).unwrap();
     let again: T = postcard::from_bytes(&first).unwrap();
-    assert_eq!(postcard::to_stdvec(&again).unwrap(), first);
+    assert_eq!(postcard::to_vec(&again).unwrap(), first);
     Some(())
 }
 

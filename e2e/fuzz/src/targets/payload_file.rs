@@ -35,7 +35,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             .collect(),
     };
     [1, 3]
-        .map(|count| postcard::to_stdvec(&seed(count)).unwrap())
+        .map(|count| postcard::to_vec(&seed(count)).unwrap())
         .into()
 }
 

@@ -22,7 +22,7 @@ const FORWARDED: &str = include_str!("../../../../node/service/src/tests/golden.
 const CALL_NUMBER: [u8; 8] = [0; 8];
 
 fn seed(tag: Tag, body: impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(tag as u8, body)).unwrap()
+    postcard::to_vec(&(tag as u8, body)).unwrap()
 }
 
 /// The fuzzer finds the other messages by itself.

@@ -20,7 +20,7 @@ impl Client {
     }
 
     pub(super) async fn use_records(&self) {
-        for number in 0.. {
+        for number in 0..i32::MAX {
             self.pause().await;
             let key = pick(&KEYS);
             let Ok(version) = self.read(key).await else {

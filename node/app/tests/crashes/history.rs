@@ -130,7 +130,7 @@ impl History {
             }
             world.lease_time_ms += 100;
             world.wall_time_ms += 100;
-            let bytes = postcard::to_stdvec(&entry).unwrap();
+            let bytes = postcard::to_vec(&entry).unwrap();
             history.entries.push(Entry {
                 log_id: log_id(if index < SECOND_TERM { 1 } else { 2 }, index),
                 payload: EntryPayload::Normal(EntryBytes(bytes.into())),
@@ -152,7 +152,7 @@ impl History {
         };
         let payload = &mut create.tasks[0].payload;
         *payload = vec![0; payload.len()].into();
-        bytes.0 = postcard::to_stdvec(&entry).unwrap().into();
+        bytes.0 = postcard::to_vec(&entry).unwrap().into();
     }
 
     pub fn slice(&self, indexes: std::ops::Range<u64>) -> Vec<Entry> {

@@ -131,7 +131,8 @@ impl Destination {
     }
 
     fn gcs(&self, bucket: &str, given: &Variables) -> Result<Store, Error> {
-        let mut builder = GoogleCloudStorageBuilder::new();
+        // Bulk deletes need the JSON API, which a compatible server may lack. All other requests use the XML API.
+        let mut builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
         for (key, value) in given.options::<GoogleConfigKey>() {
             builder = match key {
                 // These variables name a file. A Secret has its content instead.

@@ -63,7 +63,7 @@ impl Head {
 }
 
 pub fn encode(head: &Head, entries: &[Entry]) -> Encoded {
-    let head = postcard::to_stdvec(head).expect("a segment header always serializes");
+    let head = postcard::to_vec(head).expect("a segment header always serializes");
     let mut out = Vec::new();
     out.put_slice(&MAGIC);
     out.put_u32_le(FORMAT);

@@ -417,7 +417,7 @@ async fn the_client_reconnects_to_get_away_from_an_unready_member() {
     let address = service.local_addr().unwrap().to_string();
     let first = fenced.address.clone();
     tokio::spawn(async move {
-        for number in 0.. {
+        for number in 0..i32::MAX {
             let (mut inbound, _) = service.accept().await.unwrap();
             let to = if number < 3 { &first } else { &serving.address };
             let mut outbound = TcpStream::connect(to).await.unwrap();

@@ -420,5 +420,5 @@ pub fn entry(command: Command) -> EntryBytes {
         wall_time_ms: START_MS,
         commands: vec![command],
     };
-    EntryBytes(postcard::to_stdvec(&entry).unwrap().into())
+    EntryBytes(postcard::to_vec(&entry).unwrap().into())
 }

@@ -42,7 +42,7 @@ fn put_entry(entry: &Entry, buffer: &mut BytesMut) -> Result<(), FrameError> {
         EntryPayload::Blank => (EntryKind::Blank, &[]),
         EntryPayload::Normal(data) => (EntryKind::Normal, &data.0),
         EntryPayload::Membership(m) => {
-            membership = postcard::to_stdvec(&Membership::from(m)).map_err(malformed)?;
+            membership = postcard::to_vec(&Membership::from(m)).map_err(malformed)?;
             (EntryKind::Membership, &membership)
         }
     };

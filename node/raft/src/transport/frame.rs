@@ -2,10 +2,12 @@
 //!
 //! The reader and the writer buffer partial frames internally, so all their futures are cancel-safe.
 
+use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use taskstore_wire::quiet::Branch;
@@ -285,8 +287,29 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
 
 /// Appends `value` to `buffer`, encoded with postcard.
 pub fn encode(tag: Tag, value: &impl Serialize, buffer: &mut BytesMut) -> Result<(), FrameError> {
-    let encoded = postcard::to_io(value, buffer.writer());
-    encoded.map(drop).map_err(|error| tag.malformed(error))
+    postcard::serialize_with_flavor(value, Append(buffer)).map_err(|error| tag.malformed(error))
+}
+
+/// `postcard::to_extend` would copy a payload byte by byte.
+struct Append<'a>(&'a mut BytesMut);
+
+impl Flavor for Append<'_> {
+    type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
+
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+        self.try_extend(&[byte])
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> Result<(), Infallible> {
+        Ok(())
+    }
 }
 
 /// Returns `value`, encoded with postcard.

@@ -14,6 +14,7 @@ use limits::FRAME_BYTES_MAX;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use state::commands::Command;
+use state::format::encode_into;
 use state::model::{Level, Name};
 use state::query::Selection;
 use storage::types::MemberId;
@@ -23,14 +24,12 @@ const REQUEST_BYTES: usize = 2 << 10;
 const FRAME_OVERHEAD_BYTES: usize = 64;
 
 pub fn encode_request(request: &Request) -> Bytes {
-    let buffer = Vec::with_capacity(REQUEST_BYTES);
-    let encoded = match request {
-        Request::GetRevision => postcard::to_io(&Request::List(revision_list()), buffer),
-        request => postcard::to_io(request, buffer),
-    };
-    encoded
-        .expect("a request of plain values always encodes")
-        .into()
+    let mut buffer = Vec::with_capacity(REQUEST_BYTES);
+    match request {
+        Request::GetRevision => encode_into(&Request::List(revision_list()), &mut buffer),
+        request => encode_into(request, &mut buffer),
+    }
+    buffer.into()
 }
 
 /// Also returns the encoded command of a write, if it can be appended to the log unchanged.
@@ -56,7 +55,7 @@ pub fn decode_request(body: &Bytes) -> Result<(Request, Option<Bytes>), Error> {
 pub fn encode_response(response: Result<Response, Error>, level: Level) -> Bytes {
     let response = response.map(|response| legacy::at_level(response, level));
     let encode = |response: &Result<PeerResponse, Error>| {
-        postcard::to_stdvec(response).expect("a response of plain values always encodes")
+        postcard::to_vec(response).expect("a response of plain values always encodes")
     };
     let mut body = encode(&response);
     if body.len() > FRAME_BYTES_MAX - FRAME_OVERHEAD_BYTES {

@@ -64,7 +64,7 @@ fn escape(text: &[u8]) -> Option<(char, usize)> {
         b'r' => '\r',
         b't' => '\t',
         _ => {
-            let units = text.chunks_exact(6).map_while(|unit| {
+            let units = text.as_chunks::<6>().0.iter().map_while(|unit| {
                 let digits = str::from_utf8(unit.strip_prefix(br"\u")?).ok()?;
                 u16::from_str_radix(digits, 16).ok()
             });

@@ -7,7 +7,7 @@ use taskstore_proto::v1;
 use super::{
     Claim, ConfigureQueue, Drain, Extend, ReserveMembers, ScheduleChange, Settle, TaskAction, Write,
 };
-use crate::format::encode_into;
+use crate::format::{DecodeError, encode_into};
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
     AccessRow, Budget, ByResource, Caller, CreateTasks, Creation, Encoded, Feature, Level, Links,
@@ -37,8 +37,8 @@ impl Entry {
         let lengths = commands.iter().map(|command| command.as_ref().len());
         let bytes = 30 + lengths.sum::<usize>();
         let head = (lease_time_ms, wall_time_ms, commands.len());
-        let mut entry =
-            postcard::to_extend(&head, Vec::with_capacity(bytes)).expect("numbers always encode");
+        let mut entry = Vec::with_capacity(bytes);
+        encode_into(&head, &mut entry);
         for command in commands {
             entry.extend_from_slice(command.as_ref());
         }
@@ -55,7 +55,7 @@ impl Entry {
     }
 
     /// Decodes only the lease time and wall time of an encoded entry.
-    pub fn clocks(encoded: &[u8]) -> Result<(u64, u64), postcard::Error> {
+    pub fn clocks(encoded: &[u8]) -> Result<(u64, u64), DecodeError> {
         postcard::take_from_bytes(encoded).map(|(clocks, _)| clocks)
     }
 }

@@ -14,7 +14,7 @@ mod task;
 mod task_table;
 mod visits;
 
-pub(crate) use self::encode::encode_into;
+pub use self::encode::{DecodeError, encode_into};
 pub use self::hash::*;
 pub use self::record_order::*;
 pub use self::record_tables::*;

@@ -150,15 +150,15 @@ mod tests {
     #[test]
     fn states_keep_the_bytes_of_a_plain_list_and_labels_follow_them() {
         let states = Selection::of_states(TaskState::ALL);
-        let plain = postcard::to_stdvec(&states.states).unwrap();
-        assert_eq!(postcard::to_stdvec(&states).unwrap(), plain);
+        let plain = postcard::to_vec(&states.states).unwrap();
+        assert_eq!(postcard::to_vec(&states).unwrap(), plain);
         assert_eq!(postcard::from_bytes(&plain), Ok(states));
         let labelled = Selection {
             states: vec![TaskState::Running],
             labels: vec!["a".into()],
         };
         let bytes = [2, 2, 64, 1, b'a'];
-        assert_eq!(postcard::to_stdvec(&labelled).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&labelled).unwrap(), bytes);
         assert_eq!(labelled.level(), Level(5));
         assert_eq!(postcard::from_bytes(&bytes), Ok(labelled));
         assert!(postcard::from_bytes::<Selection>(&[1, 65]).is_err());

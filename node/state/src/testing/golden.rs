@@ -13,7 +13,7 @@ impl Golden {
     where
         T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug,
     {
-        let bytes = postcard::to_stdvec(&value).expect("plain values");
+        let bytes = postcard::to_vec(&value).expect("plain values");
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         self.0.push(format!("{what} {hex}"));
         assert_eq!(postcard::from_bytes::<T>(&bytes), Ok(value), "{what}");

@@ -28,7 +28,7 @@ pub fn reload(state: &State) -> State {
     let tables = state.tables();
     let mut loader = Loader::new(tables.meta.clone(), state.limits);
     for row in tables.rows() {
-        let bytes = postcard::to_stdvec(&row).expect("plain values");
+        let bytes = postcard::to_vec(&row).expect("plain values");
         let row = postcard::from_bytes(&bytes).expect("a row");
         loader.row(row).expect("in order");
     }

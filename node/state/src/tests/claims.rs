@@ -192,7 +192,7 @@ fn a_claim_counts_text_fields_against_the_response_limit() {
         ..all
     });
     assert!(again.len() > 500 && again.len() < BATCH_ITEMS_MAX);
-    let bytes = postcard::to_stdvec(&again).unwrap().len();
+    let bytes = postcard::to_vec(&again).unwrap().len();
     assert!(bytes <= RESPONSE_BYTES_MAX, "{bytes}");
 }
 

@@ -208,7 +208,7 @@ fn encodings_match_the_golden_file() {
         let what = format!("outcome/{what}");
         if let Outcome::Claimed(_) = outcome {
             // This outcome keeps its tag. Its tasks are sent only in the response to a claim, in this form.
-            let number = postcard::to_stdvec(&outcome).unwrap()[0];
+            let number = postcard::to_vec(&outcome).unwrap()[0];
             let claimed = Claimed {
                 task: view(),
                 token: Token(2),
@@ -660,7 +660,7 @@ fn every_command_round_trips() {
             }]),
         ],
     };
-    let bytes = postcard::to_stdvec(&entry).expect("plain values");
+    let bytes = postcard::to_vec(&entry).expect("plain values");
     assert_eq!(postcard::from_bytes::<Entry>(&bytes), Ok(entry));
     for cut in 0..bytes.len() {
         assert!(

@@ -31,9 +31,9 @@ fn an_id_keeps_its_exact_text_also_when_it_looks_like_a_uuid() {
         "\u{4ef6} 7",
     ];
     for text in texts {
-        let bytes = postcard::to_stdvec(text).expect("a text");
+        let bytes = postcard::to_vec(text).expect("a text");
         assert_eq!(id(text).to_string(), text);
-        assert_eq!(postcard::to_stdvec(&id(text)).expect("a text"), bytes);
+        assert_eq!(postcard::to_vec(&id(text)).expect("a text"), bytes);
         assert_eq!(postcard::from_bytes::<TaskId>(&bytes), Ok(id(text)));
         for other in texts {
             assert_eq!(id(text) == id(other), text == other, "{text} {other}");

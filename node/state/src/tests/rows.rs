@@ -76,7 +76,7 @@ fn a_row_round_trips() {
                 token,
                 ..row(3).history_mut().clone()
             });
-            let bytes = postcard::to_stdvec(&before).expect("plain values");
+            let bytes = postcard::to_vec(&before).expect("plain values");
             let after: TaskRow = postcard::from_bytes(&bytes).expect("a row");
             assert_eq!(after, before);
             let waits = matches!(phase, Phase::Scheduled | Phase::Available);
@@ -87,7 +87,7 @@ fn a_row_round_trips() {
 
 #[test]
 fn an_impossible_row_is_rejected() {
-    let good = postcard::to_stdvec(&row(3)).expect("plain values");
+    let good = postcard::to_vec(&row(3)).expect("plain values");
     assert!(postcard::from_bytes::<TaskRow>(&good).is_ok());
     // Seq, queue, id, kind, content type, priority and not_before precede the lease of 1.
     let lease_at = 1 + 1 + 3 + 5 + 1 + 1 + 1;

@@ -31,7 +31,7 @@ impl Chunk {
             .read(self.generation, self.sector, &mut bytes)
             .map_err(io::Error::other)?;
         let mut runs: Vec<Range<usize>> = Vec::new();
-        for (at, sector) in (self.sector..).zip(bytes.chunks_exact(SECTOR_BYTES)) {
+        for (at, sector) in (self.sector..).zip(bytes.as_chunks::<SECTOR_BYTES>().0) {
             if let Sector::Good { generation, .. } = classify(sector, segments.salt)
                 && generation <= self.generation
             {

@@ -70,7 +70,7 @@ impl Header {
             vote: get_vote(from)?,
             committed: get_log_id(from)?,
             purged: get_log_id(from)?,
-            truncate: Some(get_log_id(from)?).filter(|_| flags & FLAG_TRUNCATE != 0),
+            truncate: (flags & FLAG_TRUNCATE != 0).then_some(get_log_id(from)?),
         })
     }
 
@@ -110,7 +110,7 @@ pub fn sectors_at(first: &[u8], salt: u32) -> usize {
 
 /// Checks the frame at the start of `sectors`, whose length must be what `sectors_at` returned.
 pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> FrameCheck {
-    for (number, sector) in sectors.chunks_exact(SECTOR_BYTES).enumerate() {
+    for (number, sector) in sectors.as_chunks::<SECTOR_BYTES>().0.iter().enumerate() {
         let expected = Sector::Good {
             generation,
             sequence,

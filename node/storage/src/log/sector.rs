@@ -57,7 +57,8 @@ fn checksum(sector: &[u8], salt: u32) -> [u8; 4] {
 /// Returns the checksum of a whole frame. It covers only the sectors' checksums, which cover everything
 /// else.
 pub fn frame_checksum(sectors: &[u8]) -> u32 {
-    sectors.chunks_exact(SECTOR_BYTES).fold(0, |sum, sector| {
+    let (sectors, _) = sectors.as_chunks::<SECTOR_BYTES>();
+    sectors.iter().fold(0, |sum, sector| {
         crc32c::crc32c_append(sum, &sector[CHECKSUM_AT..])
     })
 }
@@ -107,7 +108,8 @@ impl FrameBuffer {
         self.bytes[..header.len()].copy_from_slice(header);
         self.bytes
             .resize(sectors_for(self.data_bytes) * SECTOR_BYTES, 0);
-        for (number, sector) in self.bytes.chunks_exact_mut(SECTOR_BYTES).enumerate() {
+        let (sectors, _) = self.bytes.as_chunks_mut::<SECTOR_BYTES>();
+        for (number, sector) in sectors.iter_mut().enumerate() {
             sector[492..496].copy_from_slice(&generation.to_le_bytes());
             sector[496..504].copy_from_slice(&sequence.to_le_bytes());
             sector[504..CHECKSUM_AT].copy_from_slice(&(number as u32).to_le_bytes());

@@ -54,7 +54,7 @@ fn commands_at(index: u64, lease_time_ms: u64, commands: Vec<Command>) -> Entry 
     entry(
         index,
         EntryPayload::Normal(EntryBytes(
-            postcard::to_stdvec(&content).expect("plain values").into(),
+            postcard::to_vec(&content).expect("plain values").into(),
         )),
     )
 }
@@ -208,7 +208,7 @@ async fn an_entry_that_cannot_be_read_or_needs_a_higher_level_is_never_skipped()
         .await
         .expect_err("an unknown command");
     assert!(error.to_string().contains("cannot decode"), "{error}");
-    let mut longer = postcard::to_stdvec(&(0u64, 0u64, 0u64)).expect("plain values");
+    let mut longer = postcard::to_vec(&(0u64, 0u64, 0u64)).expect("plain values");
     longer.push(0);
     let longer = entry(1, EntryPayload::Normal(EntryBytes(longer.into())));
     assert!(

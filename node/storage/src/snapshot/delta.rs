@@ -76,7 +76,7 @@ impl Delta {
     /// Returns the next chunk, which is empty at the end. Its last record may go beyond `length`.
     pub fn read(&mut self, length: usize) -> io::Result<Vec<u8>> {
         if let Some(start) = self.start.take() {
-            return postcard::to_stdvec(&start).map_err(io::Error::other);
+            return postcard::to_vec(&start).map_err(io::Error::other);
         }
         let chunk = self.read_records(length);
         self.source.note_export(chunk)
@@ -98,7 +98,7 @@ impl Delta {
                 record.payload = payload.as_deref();
                 read_bytes += record.payload.map_or(0, <[u8]>::len);
             }
-            chunk = record.encode(chunk).map_err(io::Error::other)?;
+            record.encode(&mut chunk);
             let record_bytes = self.records.len() - rest.len();
             self.records.advance(record_bytes);
         }

@@ -164,7 +164,7 @@ fn with_payloads(checkpoint: &SnapshotHandle, mut rows: &[u8]) -> io::Result<(Ve
             payload: payload.as_deref(),
             ..record
         };
-        block = record.encode(block).map_err(io::Error::other)?;
+        record.encode(&mut block);
         (rows, count) = (rest, count + 1);
     }
     pace(block.len());

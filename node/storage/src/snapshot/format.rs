@@ -21,7 +21,7 @@ use serde_bytes::Bytes;
 use crate::files::{bail_corrupt, corrupt};
 use crate::identity::Lineage;
 use crate::types::LogId;
-use state::format::{Row, RowCounts};
+use state::format::{DecodeError, Row, RowCounts, encode_into};
 use state::model::Meta;
 
 pub const MAGIC: [u8; 8] = *b"TSKSNAP\n";
@@ -106,18 +106,17 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    pub fn encode(&self, before: Vec<u8>) -> postcard::Result<Vec<u8>> {
-        // `to_extend` would copy a payload byte by byte in an unoptimized build.
-        let with_row = postcard::to_io(&self.row, before)?;
-        match self.row {
-            Row::Task(_) => postcard::to_io(&self.payload.map(Bytes::new), with_row),
-            _ => Ok(with_row),
+    /// Appends the record to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        encode_into(&self.row, out);
+        if let Row::Task(_) = self.row {
+            encode_into(&self.payload.map(Bytes::new), out);
         }
     }
 
     /// Returns the record at the start of these bytes, and the bytes after it. A payload ends where its record
     /// does.
-    pub fn decode(bytes: &'a [u8]) -> postcard::Result<(Record<'a>, &'a [u8])> {
+    pub fn decode(bytes: &'a [u8]) -> Result<(Record<'a>, &'a [u8]), DecodeError> {
         let (row, rest) = postcard::take_from_bytes(bytes)?;
         let (payload, rest): (Option<&Bytes>, _) = match row {
             Row::Task(_) => postcard::take_from_bytes(rest)?,
@@ -148,8 +147,8 @@ impl Header {
 /// Encodes all that precedes the first block, and also returns its hash.
 pub fn start(header: &Header, kind: &Kind) -> io::Result<(Vec<u8>, [u8; HASH_BYTES])> {
     let (format, header) = match kind {
-        Kind::Snapshot => (FORMAT, postcard::to_stdvec(header)),
-        Kind::Checkpoint(files) => (CHECKPOINT_FORMAT, postcard::to_stdvec(&(header, files))),
+        Kind::Snapshot => (FORMAT, postcard::to_vec(header)),
+        Kind::Checkpoint(files) => (CHECKPOINT_FORMAT, postcard::to_vec(&(header, files))),
     };
     let header = header.map_err(io::Error::other)?;
     let length = (header.len() as u32).to_le_bytes();

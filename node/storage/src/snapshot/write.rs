@@ -172,9 +172,8 @@ impl<W: Write> Blocks<W> {
 
     /// Returns where the record ends in the file.
     fn record(&mut self, record: &Record<'_>) -> io::Result<u64> {
-        let block = std::mem::take(&mut self.block);
-        let before = block.len();
-        self.block = record.encode(block).map_err(io::Error::other)?;
+        let before = self.block.len();
+        record.encode(&mut self.block);
         self.snapshot_bytes += self.block.len() - before;
         if let (Some(payload), Some(written)) = (record.row.payload(), record.payload) {
             self.snapshot_bytes += encoded_bytes(payload.bytes);

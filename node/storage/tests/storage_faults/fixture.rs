@@ -358,5 +358,5 @@ fn commands(index: u64) -> Vec<u8> {
         wall_time_ms: 1_700_000_000_000 + index,
         commands: vec![command],
     };
-    postcard::to_stdvec(&entry).unwrap()
+    postcard::to_vec(&entry).unwrap()
 }

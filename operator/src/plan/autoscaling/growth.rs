@@ -73,7 +73,9 @@ fn failure(draft: &Draft<'_>, change: &Change<'_>) -> Option<Failure> {
     }
     let late = format!("{} did not start in time", draft.names.of(new));
     // A node autoscaler has until the deadline.
-    Some(unschedulable(draft, new).unwrap_or((None, late))).filter(|_| draft.is_overdue())
+    draft
+        .is_overdue()
+        .then(|| unschedulable(draft, new).unwrap_or((None, late)))
 }
 
 fn unschedulable(draft: &Draft<'_>, new: MemberId) -> Option<Failure> {

@@ -518,7 +518,7 @@ impl World {
                 };
                 if before.as_ref().is_none_or(|news| news.problem != problem) {
                     order.reply = Reply::Received(Shipping {
-                        to: Some(self.now).filter(|_| problem.is_empty()),
+                        to: problem.is_empty().then_some(self.now),
                         to_index: if problem.is_empty() { u64::MAX } else { 0 },
                         is_starting: false,
                         problem,

@@ -19,7 +19,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 fn golden<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(value: T, bytes: &str) {
-    let encoded = postcard::to_stdvec(&value).unwrap();
+    let encoded = postcard::to_vec(&value).unwrap();
     assert_eq!(hex(&encoded), bytes, "{value:?}");
     assert_eq!(postcard::from_bytes::<T>(&encoded).unwrap(), value);
 }

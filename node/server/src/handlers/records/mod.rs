@@ -19,6 +19,7 @@ use state::commands::{
     Command, Condition, Effect, ExtendLease, HeldLease, Outcome, Release, ReportProgress, Settle,
     SettleTask, Write, WriteResult,
 };
+use state::format::encode_into;
 use state::model::{CreateEffect, Details, Key, Name, Token, WritePart, WriteRejection};
 use state::query::Record;
 use state::validate::{Fields, Invalid, REQUEST, each};
@@ -146,12 +147,12 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
             details.push((index, fields));
         }
     }
-    let mut hasher = blake3::Hasher::new();
-    postcard::to_io(&(conditions, typed), &mut hasher).expect("plain values always encode");
+    let mut encoded = Vec::new();
+    encode_into(&(conditions, typed), &mut encoded);
     for of_one in details {
-        postcard::to_io(&of_one, &mut hasher).expect("plain values always encode");
+        encode_into(&of_one, &mut encoded);
     }
-    let hash = hasher.finalize();
+    let hash = blake3::hash(&encoded);
     *hash.as_bytes().first_chunk().expect("32 bytes")
 }
 

@@ -67,7 +67,7 @@ impl Run {
             println!("{}: {entry:?}", world.index + 1);
         }
         // The leader's commands reach every member through the log.
-        let logged = postcard::to_stdvec(&entry).expect("plain values");
+        let logged = postcard::to_vec(&entry).expect("plain values");
         let logged: Entry = postcard::from_bytes(&logged).expect("an entry");
         let outcomes = world.apply(entry.commands);
         let at = LogPosition::new(world.incarnation, world.index);

@@ -106,7 +106,7 @@ fn each_extension_needs_its_level_and_survives_encoding() {
     ] {
         assert_eq!(row.level(), feature.level());
         assert_eq!(
-            postcard::from_bytes(&postcard::to_stdvec(&row).unwrap()),
+            postcard::from_bytes(&postcard::to_vec(&row).unwrap()),
             Ok(row)
         );
     }

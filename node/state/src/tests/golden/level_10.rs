@@ -24,7 +24,7 @@ fn workflow_rows(golden: &mut Golden) {
     world.one(Command::CreateTasks(create_of("q", steps.into())));
     for row in world.state.tables().rows() {
         if let Row::Workflow(_) = row {
-            let bytes = postcard::to_stdvec(&row).expect("plain values");
+            let bytes = postcard::to_vec(&row).expect("plain values");
             golden.line("10/row/workflow", bytes);
         }
     }

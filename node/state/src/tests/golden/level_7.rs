@@ -82,7 +82,7 @@ pub fn encodings(golden: &mut Golden) {
         ("quotas", Row::Quotas(Cow::Owned(quotas))),
     ] {
         // Rows cannot be compared, so the line has their bytes, after a length.
-        let bytes = postcard::to_stdvec(&row).expect("plain values");
+        let bytes = postcard::to_vec(&row).expect("plain values");
         golden.line(&format!("7/row/{what}"), bytes);
     }
 }

@@ -56,7 +56,7 @@ pub fn encodings(golden: &mut Golden) {
             Row::StartedErrors(..) => "started-errors",
             _ => continue,
         };
-        let bytes = postcard::to_stdvec(&row).expect("plain values");
+        let bytes = postcard::to_vec(&row).expect("plain values");
         golden.line(&format!("8/row/{what}"), bytes);
     }
 }

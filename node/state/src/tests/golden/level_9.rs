@@ -16,7 +16,7 @@ pub fn encodings(golden: &mut Golden) {
             Row::Group(_) => "group",
             _ => continue,
         };
-        let bytes = postcard::to_stdvec(&row).expect("plain values");
+        let bytes = postcard::to_vec(&row).expect("plain values");
         golden.line(&format!("9/row/{what}"), bytes);
     }
     releases(golden);

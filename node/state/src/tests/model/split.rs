@@ -196,5 +196,5 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         | Row::Seal(_)
         | Row::Ownership(_) => false,
     });
-    rows.map(|row| postcard::to_stdvec(&row).unwrap()).collect()
+    rows.map(|row| postcard::to_vec(&row).unwrap()).collect()
 }

@@ -136,7 +136,7 @@ fn play(seed: u64, check: fn(&World)) -> Vec<Recorded> {
             }
             _ => {}
         }
-        let entry = postcard::to_stdvec(&world.entry(commands.clone())).expect("plain values");
+        let entry = postcard::to_vec(&world.entry(commands.clone())).expect("plain values");
         world.apply(commands);
         check(&world);
         (entry, half_hash(&world.state))
@@ -158,7 +158,7 @@ fn random_entries_cover_the_features_of_the_latest_level() {
         .find(covers)
         .expect("a log that covers every feature");
     if let Ok(file) = std::env::var(RECORD) {
-        let log = postcard::to_stdvec(&play(seed, World::check)).expect("plain values");
+        let log = postcard::to_vec(&play(seed, World::check)).expect("plain values");
         std::fs::write(file, log).expect("the file can be written");
     }
 }

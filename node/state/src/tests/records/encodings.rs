@@ -177,7 +177,7 @@ fn each_table_has_its_number() {
         Row::Compacted(NamespaceId(2), 300),
         Row::Write(Cow::Owned(write_row(WriteOutcome::NotDone))),
     ];
-    let numbers = rows.map(|row| postcard::to_stdvec(&row).expect("plain values")[0]);
+    let numbers = rows.map(|row| postcard::to_vec(&row).expect("plain values")[0]);
     assert_eq!(numbers, [4, 5, 6]);
 }
 

@@ -201,7 +201,7 @@ async fn a_changed_or_truncated_delta_is_rejected() {
 #[tokio::test]
 async fn a_delta_that_does_not_fit_is_rejected_before_its_data() {
     let header = Header::clone(&with_tasks(1).await.cut().await.unwrap().header);
-    let start = postcard::to_stdvec(&DeltaStart {
+    let start = postcard::to_vec(&DeltaStart {
         header,
         bytes: 1 << 60,
     })
