@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: cargo build --locked --release --package taskstore-node --package taskstore-operator --bin taskstore --bin kubectl-taskstore
       - name: Complete a task
         run: |

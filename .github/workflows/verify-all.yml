@@ -23,10 +23,11 @@ jobs:
           - monitoring
           - macos arm64 cgroup-v2
           - fuzz
-        node: ["20"]
+        node: ["26"]
         include:
+          # The oldest version that the TypeScript package supports.
           - checks: conformance typescript
-            node: "24"
+            node: "20"
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,7 +1,7 @@
 // Upstream's own Kubernetes components, linked into one program for the local cluster of e2e.
 module taskstore.dev/e2e/kubernetes
 
-go 1.26
+go 1.27
 
 // Kubernetes' own default, so that every component behaves as in its release.
 godebug default=go1.25

@@ -2,8 +2,8 @@ name: setup
 description: Frees disk space and installs the compilers. The harness fetches all other tools itself.
 inputs:
   node-version:
-    description: Defaults to the oldest version that the TypeScript package supports.
-    default: "20"
+    description: The version of Node.js.
+    default: "26"
   cache:
     description: The name of a cache for dependencies and tools. Empty for none, as in a release build.
     default: ""
@@ -14,15 +14,22 @@ runs:
     - if: runner.environment == 'github-hosted'
       run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift /opt/hostedtoolcache/CodeQL
       shell: bash
-    - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+    - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       shell: bash
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: false
     - uses: actions/setup-node@v6
       with:
         node-version: ${{ inputs.node-version }}
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.15"
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: "25"
     - if: inputs.cache != ''
       uses: Swatinem/rust-cache@v2
       with:

@@ -1,7 +1,7 @@
 // Cluster DNS of the local cluster: its Kubernetes libraries differ from the components' own.
 module taskstore.dev/e2e/kubernetes/coredns
 
-go 1.26.0
+go 1.27
 
 require github.com/coredns/coredns v1.15.0
 

@@ -16,7 +16,7 @@ pub fn go<const N: usize>(arguments: [&str; N]) -> tokio::process::Command {
 /// Returns the version of the Go compiler, which everything built with it depends on.
 pub async fn go_version() -> Result<String> {
     if find("go").is_none() {
-        bail!("the Go compiler (1.26 or newer) is missing: see https://go.dev/dl");
+        bail!("the Go compiler (1.27 or newer) is missing: see https://go.dev/dl");
     }
     output(&mut go(["env", "GOVERSION"])).await
 }

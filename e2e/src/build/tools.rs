@@ -14,15 +14,10 @@ use std::path::PathBuf;
 const HELM: &str = "v4.3.1";
 const VERSITYGW: &str = "v1.8.0";
 const ACTIONLINT: &str = "v1.7.11";
-/// The last version of Azurite that runs on the Node.js of Debian 12.
-const AZURITE: &str = "3.35.0";
-/// The dependencies of Azurite are those of this date.
-const AZURITE_BEFORE: &str = "--before=2025-12-01";
-/// The last version of Django that runs on the Python of Debian 12.
-const DJANGO: &str = "django==5.2.20";
+const DJANGO: &str = "django==6.1.4";
 const PSYCOPG: &str = "psycopg[binary]==3.3.11";
 const NODE_POSTGRES: &str = "pg@8.23.1";
-const PGX: &str = "github.com/jackc/pgx/v5@v5.13.0";
+const PGX: &str = "github.com/jackc/pgx/v5@v5.14.1";
 const NPM_INSTALL: [&str; 4] = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
 
 /// Returns a cargo subcommand such as `cargo-audit`: from the PATH, from conda-forge, or else compiled.
@@ -111,9 +106,9 @@ pub async fn oauth2_proxy() -> Result<PathBuf> {
     Ok(dir.join(name))
 }
 
-/// Returns a `node_modules` directory with the last version of `oidc-provider` that runs on the Node.js of Debian 12.
+/// Returns a `node_modules` directory with `oidc-provider`.
 pub async fn oidc_provider() -> Result<PathBuf> {
-    packages("oidc-provider", &["oidc-provider@8.8.1"]).await
+    packages("oidc-provider", &["oidc-provider@9.17.0"]).await
 }
 
 /// Returns the archive of Keycloak's distribution, from Maven Central.
@@ -201,8 +196,7 @@ pub async fn actionlint() -> Result<PathBuf> {
 
 /// The Azure Storage emulator.
 pub async fn azurite() -> Result<PathBuf> {
-    let wanted = format!("azurite@{AZURITE}");
-    let dir = packages("azurite", &[&wanted, AZURITE_BEFORE]).await?;
+    let dir = packages("azurite", &["azurite@3.38.0"]).await?;
     Ok(dir.join(".bin/azurite-blob"))
 }
 
@@ -210,7 +204,7 @@ pub async fn azurite() -> Result<PathBuf> {
 pub async fn browser_libraries() -> Result<PathBuf> {
     packages(
         "browser",
-        &["playwright-core@1.60.0", "axe-core@4.14.1", "axios@1.23.0"],
+        &["playwright-core@1.66.1", "axe-core@4.14.2", "axios@1.23.0"],
     )
     .await
 }
@@ -221,7 +215,7 @@ pub async fn mdbook() -> Result<PathBuf> {
 
 /// Returns the package with mermaid's single-file build. It lacks only mind maps, architecture diagrams and formulas.
 pub async fn mermaid() -> Result<PathBuf> {
-    let modules = packages("mermaid", &["@mermaid-js/tiny@11.17.2"]).await?;
+    let modules = packages("mermaid", &["@mermaid-js/tiny@12.4.0"]).await?;
     Ok(modules.join("@mermaid-js/tiny"))
 }
 

@@ -10,7 +10,7 @@ use load::build::RELEASE_WITH_SYMBOLS;
 const RECORDED: u64 = 110_000;
 const TOLERANCE_PERCENT: u64 = 3;
 /// Another compiler or architecture needs another figure.
-const RECORDED_WITH: (&str, &str) = ("rustc 1.95.", "x86_64");
+const RECORDED_WITH: (&str, &str) = ("rustc 1.100.", "x86_64");
 
 /// The build takes far longer than the count, and unlike the count it can share the machine.
 pub async fn build() -> Result<()> {

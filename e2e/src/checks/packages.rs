@@ -6,7 +6,6 @@ use crate::build::python;
 use crate::build::typescript::QUIET_NPM;
 use crate::checks::examples;
 use crate::docs::Target;
-use crate::host;
 use crate::process::{output, program, search_path};
 use crate::progress::say;
 use crate::release::packages::{self, Platform};
@@ -23,7 +22,6 @@ use tokio::process::Command;
 const FIRST_TASK_WITHIN: Duration = Duration::from_secs(60);
 
 pub async fn check() -> Result<()> {
-    host::ensure_packages(&[("python3-venv", "/var/lib/dpkg/info/python3-venv.list")]).await?;
     let (project, path) = (tempfile::tempdir()?, path_without_rust()?);
     let (project, path) = (project.path(), path.path());
     // A build for musl takes minutes, so only the `release` check has one. Symbols would slow down the packing.

@@ -1,28 +1,21 @@
 //! Checks the Python package: formatting, lints, types, tests against a real member, and the examples in its docs. They
 //! run concurrently, because the tests mostly wait.
 
-use crate::build::cache::{self, Key};
 use crate::build::cargo::{NODE, compile, workspace};
-use crate::build::conda;
 use crate::build::python::{self, PACKAGE, Tools};
 use crate::checks::examples;
 use crate::docs::Target;
-use crate::process::{output, program};
-use crate::progress::step;
+use crate::process::output;
 use crate::release::charts;
 use crate::{host, skips};
 use anyhow::{Context, Result};
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 const PAGES: [&str; 2] = ["docs/python.md", "docs/workflows.md"];
 const TESTS_AT_A_TIME: &str = "-n8";
 const PYTEST_OPTIONS: [&str; 2] = ["-q", "-pno:cacheprovider"];
-const DJANGO_TESTS: &str = "tests/test_django.py";
-/// Django 6 needs Python 3.12 or later, and Debian 12 has 3.11.
-const NEWER_PYTHON: &str = "python=3.13.16";
 
 /// The Debian packages that run the tests of the SQS SDKs.
 const SQS_SDK_TOOLS: &[(&str, &str)] = &[
@@ -58,10 +51,6 @@ pub async fn check(seed: Option<String>) -> Result<()> {
         .env("TASKSTORE", built.join(NODE));
     if is_full_run {
         tests.env("TASKSTORE_TRIALS", "all");
-        if !tools.libraries().join("django").exists() {
-            tests.arg(format!("--ignore={DJANGO_TESTS}"));
-            django(&built).await?;
-        }
     }
     tokio::try_join!(
         output(&mut format),
@@ -89,45 +78,6 @@ fn skipped(report: &str) -> impl Iterator<Item = (&str, &str)> {
         let line = line.split_once("] ").map_or(line, |(_count, rest)| rest);
         line.split_once(": ").unwrap_or((line, "no reason given"))
     })
-}
-
-/// Runs the Django tests on a newer Python from conda-forge.
-async fn django(built: &Path) -> Result<()> {
-    let package = workspace().join(PACKAGE);
-    let project = fs::read_to_string(package.join("pyproject.toml"))?;
-    let pinned = ["django", "flit_core", "pytest"].map(|name| pin(&project, name));
-    let pinned = pinned.into_iter().collect::<Result<Vec<_>>>()?;
-    let key = Key::default().text(NEWER_PYTHON).text(&pinned.join(" "));
-    let dir = cache::entry("conda", "django", &key, async |fresh| {
-        step("Install a newer Python for Django (once)", async {
-            let binaries =
-                conda::install(&fresh.join("environment"), &[NEWER_PYTHON, "pip"]).await?;
-            let python = binaries.join("python3");
-            output(program(&python, ["-m", "pip", "install", "-q"]).args(&pinned)).await?;
-            // The link is relative, because the cache renames the directory.
-            Ok(symlink(
-                python.strip_prefix(&fresh)?,
-                fresh.join("python3"),
-            )?)
-        })
-        .await
-    })
-    .await?;
-    let mut tests = program(dir.join("python3"), ["-m", "pytest", DJANGO_TESTS]);
-    tests
-        .args(PYTEST_OPTIONS)
-        .env("PYTHONPATH", package.join("src"))
-        .env("PYTHONDONTWRITEBYTECODE", "1")
-        .env("TASKSTORE", built.join(NODE))
-        .current_dir(package);
-    pytest(&mut tests).await
-}
-
-/// Returns the requirement with which `pyproject.toml` pins a package.
-fn pin<'a>(project: &'a str, name: &str) -> Result<&'a str> {
-    let prefix = format!("{name} ==");
-    let found = project.split('"').find(|text| text.starts_with(&prefix));
-    found.with_context(|| format!("pyproject.toml does not pin {name}"))
 }
 
 /// Runs the examples of the Python docs in `root`, each page in a temporary directory.

@@ -109,7 +109,7 @@ async fn binary_wheel(
     let mut pack = program("python3", ["-m", "wheel", "pack", "--dest-dir"]);
     pack.env(
         "PYTHONPATH",
-        python::installed("wheel", &["wheel==0.45.1"]).await?,
+        python::installed("wheel", &["wheel==0.48.0"]).await?,
     );
     output(pack.arg(dir).arg(root.path())).await.map(drop)
 }

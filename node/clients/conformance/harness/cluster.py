@@ -102,7 +102,7 @@ class Cluster:
         self._size = size
         self._tls = self.tls("http/1.1")
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         try:
             self._bootstrap()
         except BaseException:

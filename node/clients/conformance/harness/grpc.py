@@ -63,7 +63,7 @@ class Frame(NamedTuple):
     payload: bytes
 
     @classmethod
-    def parse(cls, head: bytes, payload: bytes) -> "Frame":
+    def parse(cls, head: bytes, payload: bytes) -> Frame:
         """Build a frame from its header and its payload."""
         return cls(head[3], head[4], int.from_bytes(head[5:]), payload)
 

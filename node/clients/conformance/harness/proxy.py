@@ -145,7 +145,7 @@ class Proxy:
         try:
             with ExitStack() as cleanup:
                 await self._relay(number, client, cleanup)
-        except* (OSError, EOFError):
+        except* OSError, EOFError:
             pass  # A side has closed the connection, or a fault has reset it.
         except* Exception as error:
             self._errors.append(error)

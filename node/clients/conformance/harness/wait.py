@@ -2,15 +2,12 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 TIMEOUT = 120.0
 """Upper limit for any wait, in seconds."""
 
 
-def until(find: Callable[[], T | None], what: str) -> T:
+def until[T](find: Callable[[], T | None], what: str) -> T:
     """Poll until `find` returns a true value, and return it."""
     deadline = time.monotonic() + TIMEOUT
     while not (found := find()):

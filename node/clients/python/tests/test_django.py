@@ -1,4 +1,4 @@
-"""Django tasks against a real store. They need Django 6, and so Python 3.12."""
+"""Django tasks against a real store."""
 
 from __future__ import annotations
 
@@ -12,17 +12,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from conftest import TIMEOUT, simulated_waits, until
-from rbac import RbacMember, rules_from_docs
-
-from taskstore import Store, UnavailableError
-
-pytest.importorskip("django.tasks", reason="this Python has no Django 6")
-
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import task_backends
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
+from rbac import RbacMember, rules_from_docs
+
+from taskstore import Store, UnavailableError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
