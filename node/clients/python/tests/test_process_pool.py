@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import multiprocessing
+import os
+import threading
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -80,6 +84,37 @@ def test_crash_fails_one_task_and_those_behind_it_run_in_another_process(tmp_pat
 
     noted = in_one_process(tmp_path / "notes", steps)
     assert noted == [str(number) for number in range(9) if number != place]
+
+
+def test_exit_code_is_reported_if_another_thread_reaps_the_process(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    waitpid, reaped = os.waitpid, threading.Event()
+
+    def slow_waitpid(pid: int, flags: int) -> tuple[int, int]:
+        """Let a poll win over a blocking wait, and delay it before it stores the code."""
+        if not flags:
+            reaped.wait(TIMEOUT)
+        found = waitpid(pid, flags)
+        if found[0]:
+            reaped.set()
+            time.sleep(0.1)
+        return found
+
+    def reap() -> bool:
+        multiprocessing.active_children()
+        return reaped.is_set()
+
+    async def steps(start: Start) -> None:
+        run = start(notes.crash, "")
+        await asyncio.to_thread(until, reap, "the exit")
+        [failed] = await outcomes([run])
+        assert isinstance(failed, Failure)
+        assert failed.error == "the handler process exited with code -9"
+        await outcomes([start(notes.note, "next")])
+
+    monkeypatch.setattr(os, "waitpid", slow_waitpid)
+    assert in_one_process(tmp_path / "notes", steps) == ["next"]
 
 
 def test_cancelling_a_task_does_not_affect_prefetched_ones(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import signal
 import socket
 import sys
 import threading
+import time
 from collections import deque
 from concurrent.futures import wait
 from contextlib import contextmanager, suppress
@@ -32,6 +33,7 @@ CLEANUP_SECONDS = 5.0
 """How long a cancelled handler may clean up before its process is killed."""
 PREFETCH_SECONDS = 0.01
 """A process prefetches the tasks that it is expected to start within this time."""
+_EXIT_CODE_SECONDS = 1.0
 _MAIN_FILE = getattr(sys.modules.get("__main__"), "__file__", None)
 
 
@@ -87,6 +89,11 @@ class Process(asyncio.Protocol):
         """Wait for the process to exit, then kill its descendants, which hold the socket open."""
         self._process.join()
         self._kill_group()
+        # A thread that starts another process may have reaped this one, and not yet stored its code.
+        # With SIGCHLD ignored, no code ever comes.
+        deadline = clock.monotonic() + _EXIT_CODE_SECONDS
+        while self._process.exitcode is None and clock.monotonic() < deadline:
+            time.sleep(0.001)
         self.exit_code.set_result(self._process.exitcode)
 
     async def connect(self, on_outcomes: Callable[[], object], on_exit: Callable[[Process], object]) -> None:
