@@ -50,8 +50,20 @@ const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
 const PYTHON_PRIVATE_TESTS: &str = "test_protocol.py";
 const GO_FIXTURE: &str = "devstore";
 
-/// Assertions that a new feature has outdated: the file in `node/clients`, the text and its replacement.
-const OUTDATED: [[&str; 3]; 2] = [
+/// Test code that a new feature or Python has outdated: the file in `node/clients`, the text and its replacement.
+const OUTDATED: [[&str; 3]; 4] = [
+    // Python now warns about an error response that is not closed.
+    [
+        "python/tests/conftest.py",
+        "except (urllib.error.URLError, OSError):",
+        "except urllib.error.HTTPError as error:\n            error.close()\n            return False\n        except OSError:",
+    ],
+    // The text of a ForwardRef now names its owner.
+    [
+        "python/tests/test_exports.py",
+        "str(annotation)",
+        r#"str(getattr(annotation, "__forward_arg__", annotation))"#,
+    ],
     // An earlier client does not call the operations that were added since.
     [
         "conformance/cases/test_calls.py",

@@ -52,7 +52,8 @@ def returned_names(cls: type) -> Iterator[str]:
                 annotations[name] = inspect.get_annotations(function).get("return")
         for name, annotation in annotations.items():
             if not name.startswith("_") or name.endswith("__"):
-                yield from re.findall(r"\w+", str(annotation))
+                # A TypedDict wraps each annotation in a ForwardRef, whose text also names its owner.
+                yield from re.findall(r"\w+", str(getattr(annotation, "__forward_arg__", annotation)))
 
 
 def test_every_returned_type_is_exported() -> None:
