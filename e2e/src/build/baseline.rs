@@ -63,8 +63,10 @@ impl Baseline {
         if let Some(given) = std::env::var_os(variable) {
             return fs::canonicalize(&given).with_context(|| format!("{variable} is {given:?}"));
         }
+        // The cache evicts older entries of the same name, and a check needs all releases at once.
+        let entry = format!("{name}-{:.8}", self.commit);
         let key = Key::default().text(self.commit);
-        let dir = cache::entry("baseline", name, &key, async |fresh| {
+        let dir = cache::entry("baseline", &entry, &key, async |fresh| {
             let title = format!("Build {name} of {:.8} (once, a few minutes)", self.commit);
             step(&title, self.build(package, name, &fresh)).await
         })
