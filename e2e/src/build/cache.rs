@@ -4,8 +4,11 @@
 //! which the next build removes.
 
 use anyhow::{Context, Result};
+use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::SystemTime;
 
 /// Older entries kept per name, so that switching branches does not rebuild.
@@ -42,23 +45,31 @@ impl Key {
     }
 }
 
-/// Returns the entry's directory. On a miss, `build` fills an empty directory first.
+/// Returns the entry's directory, which stays until this process exits. On a miss, `build` fills an empty directory first.
 pub async fn entry<F: Future<Output = Result<()>>>(
     kind: &str,
     name: &str,
     key: &Key,
     build: impl FnOnce(PathBuf) -> F,
 ) -> Result<PathBuf> {
-    let parent = root()?.join(kind);
+    entry_in(&root()?.join(kind), name, key, build).await
+}
+
+async fn entry_in<F: Future<Output = Result<()>>>(
+    parent: &Path,
+    name: &str,
+    key: &Key,
+    build: impl FnOnce(PathBuf) -> F,
+) -> Result<PathBuf> {
     let finished = parent.join(format!("{name}-{}", key.short()));
-    if finished.is_dir() {
+    if pin(&finished)? {
         return Ok(finished);
     }
     let fresh = parent.join(format!(".{name}.new"));
-    fs::create_dir_all(&parent)?;
+    fs::create_dir_all(parent)?;
     // If two processes want the same entry, the second waits and then finds it.
     let _lock = lock(&parent.join(format!(".{name}.lock"))).await?;
-    if finished.is_dir() {
+    if pin(&finished)? {
         return Ok(finished);
     }
     if fresh.exists() {
@@ -67,8 +78,23 @@ pub async fn entry<F: Future<Output = Result<()>>>(
     fs::create_dir(&fresh)?;
     build(fresh.clone()).await?;
     fs::rename(&fresh, &finished)?;
-    evict_old(&parent, name)?;
+    pin(&finished)?;
+    evict_old(parent, name)?;
     Ok(finished)
+}
+
+/// Keeps every process from evicting the entry until this one exits. Returns whether the entry exists.
+fn pin(entry: &Path) -> Result<bool> {
+    static PINNED: Mutex<BTreeMap<PathBuf, fs::File>> = Mutex::new(BTreeMap::new());
+    let dir = match fs::File::open(entry) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        dir => dir?,
+    };
+    dir.lock_shared()?;
+    let mut pinned = PINNED.lock().expect("no holder panics");
+    pinned.insert(entry.to_owned(), dir);
+    // The lock may have waited for an eviction.
+    Ok(entry.is_dir())
 }
 
 /// Takes an exclusive lock, which is released when the file is closed or the process dies.
@@ -101,7 +127,46 @@ fn evict_old(parent: &Path, name: &str) -> Result<()> {
     entries.sort();
     entries.reverse();
     for (_, path) in entries.into_iter().skip(1 + OLDER_KEPT) {
-        fs::remove_dir_all(path)?;
+        let dir = fs::File::open(&path)?;
+        if dir.try_lock().is_ok() {
+            fs::remove_dir_all(path)?;
+        }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn old_entries_are_evicted_unless_they_are_in_use() {
+        let cache = tempfile::tempdir().unwrap();
+        let get = async |key: &str| {
+            let key = Key::default().text(key);
+            let dir = entry_in(cache.path(), "image", &key, async |_| Ok(())).await;
+            dir.unwrap()
+        };
+        let from_earlier_run = |key: &str| {
+            let name = format!("image-{}", Key::default().text(key).short());
+            let dir = cache.path().join(name);
+            fs::create_dir(&dir).unwrap();
+            dir
+        };
+        let (unused, found) = (from_earlier_run("unused"), from_earlier_run("found"));
+        assert_eq!(get("found").await, found);
+        let built = get("built").await;
+        for dir in [&unused, &found, &built] {
+            let dir = fs::File::open(dir).unwrap();
+            dir.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        }
+
+        for newer in 0..=OLDER_KEPT {
+            get(&newer.to_string()).await;
+        }
+        assert_eq!(
+            [unused, found, built].map(|it| it.exists()),
+            [false, true, true]
+        );
+    }
 }
