@@ -12,7 +12,7 @@ const ERROR_LINES: usize = 10;
 /// The parts that the running check has skipped. Only one check at a time may record any.
 static PARTS: Mutex<Vec<Skip>> = Mutex::new(Vec::new());
 
-/// The error with which a whole check reports that it cannot run here, and why.
+/// The error with which a whole check or an e2e test reports that it cannot run here, and why.
 #[derive(Debug)]
 pub struct Skipped(pub &'static str);
 

@@ -6,6 +6,7 @@ use crate::build::cargo::{Build, bins, in_checkout, target_dir};
 use crate::build::{conda, python};
 use crate::process::{output, program, run};
 use crate::progress::step;
+use crate::skips::Skipped;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,12 +49,13 @@ pub async fn compile(cargo: &mut Command, target: &str, build: Build) -> Result<
     cargo.args(["--target", target, "--target-dir"]).arg(&dir);
     let library = run(&format!("rustc --print=target-libdir --target={target}")).await?;
     if !Path::new(library.trim()).is_dir() {
-        conda::tool().with_context(|| format!("run `rustup target add {target}`"))?;
+        // conda-forge can be months behind Rust's releases.
+        let source = standard_library_source()
+            .await
+            .context(Skipped("the standard library's source is unavailable"))
+            .with_context(|| format!("it needs `rustup target add {target}`"))?;
         cargo.arg("-Zbuild-std").env("RUSTC_BOOTSTRAP", "1");
-        cargo.env(
-            "__CARGO_TESTS_ONLY_SRC_ROOT",
-            standard_library_source().await?,
-        );
+        cargo.env("__CARGO_TESTS_ONLY_SRC_ROOT", source);
     }
     step(&format!("Compile for {target}"), output(cargo)).await?;
     Ok(dir.join(target).join(build.directory()))

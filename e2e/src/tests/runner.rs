@@ -8,6 +8,7 @@ use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
 use crate::progress::say;
 use crate::release::images::FAULTY_NODE;
+use crate::skips::{self, Skipped};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use futures::{FutureExt, StreamExt};
@@ -71,7 +72,11 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
     let report = run(&cluster, selection).await?;
     print!("{}", report.measurements.table());
-    println!("{} passed, {} failed", report.passed, report.failed.len());
+    let (failed, skipped) = (report.failed.len(), skips::take().len());
+    println!(
+        "{} passed, {failed} failed, {skipped} skipped",
+        report.passed
+    );
     Ok(if report.failed.is_empty() {
         ExitCode::SUCCESS
     } else {
@@ -120,6 +125,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
             left -= 1;
             match end {
                 Ok(()) => report.passed += 1,
+                Err(reason) if reason.is::<Skipped>() => skips::record(name, &reason.to_string()),
                 Err(error) => {
                     eprintln!("test {name} failed: {error:#}\nTo rerun it: cargo e2e {name}");
                     report.failed.push(format!("{name}: {error:#}"));
@@ -180,7 +186,7 @@ fn usable(entry: TestCase, cluster: &Cluster, asked: Selected) -> bool {
             Kind::External => "it needs the local cluster",
             Kind::Local(_) => "it would destroy a cluster that this run did not create",
         };
-        crate::skips::record(entry.name, reason);
+        skips::record(entry.name, reason);
     }
     usable
 }
@@ -204,7 +210,11 @@ impl Run<'_> {
         if outcome.is_err() || entry.needs == Needs::WholeMachine {
             self.needs_repair.store(true, Ordering::Relaxed);
         }
-        let verdict = if outcome.is_ok() { "ok" } else { "FAILED" };
+        let verdict = match &outcome {
+            Ok(()) => "ok",
+            Err(reason) if reason.is::<Skipped>() => "skipped",
+            Err(_) => "FAILED",
+        };
         say(&format!(
             "test {:<46} {:>6.1} s  {verdict}",
             entry.name,
@@ -242,10 +252,11 @@ impl Run<'_> {
             Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),
         };
         let outcome = outcome.and(check_no_divergence(cluster, &namespace).await);
-        if outcome.is_err() {
+        let has_failed = outcome.as_ref().is_err_and(|it| !it.is::<Skipped>());
+        if has_failed {
             print_diagnostics(cluster, &namespace).await;
         }
-        let kept = self.selection.keep && outcome.is_err();
+        let kept = self.selection.keep && has_failed;
         if !kept && entry.needs != Needs::WholeMachine {
             return outcome.and(self.remove(namespace).await);
         }
