@@ -45,7 +45,7 @@ impl Key {
     }
 }
 
-/// Returns the entry's directory, which stays until this process exits. On a miss, `build` fills an empty directory first.
+/// Returns the entry's directory, which stays until this process exits. On a miss, `build` fills an empty one first.
 pub async fn entry<F: Future<Output = Result<()>>>(
     kind: &str,
     name: &str,
