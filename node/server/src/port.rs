@@ -11,6 +11,7 @@ use crate::auth::origin_check::OriginCheck;
 use crate::auth::{Credentials, Token};
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::Dispatcher;
+use crate::json::Transcoder;
 use crate::net::backpressure::ResponseBudget;
 use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
@@ -27,6 +28,7 @@ pub struct ClientPort {
     /// For partly received stream messages that `pool` rejects. Their priority is unknown, and a rejection ends the stream.
     pub spare_pool: Arc<Pool>,
     pub responses: ResponseBudget,
+    pub transcoder: Transcoder,
     /// The timeout of a call on a stream. Only tests change it.
     pub call_timeout: Duration,
 }
@@ -40,6 +42,7 @@ impl ClientPort {
             origin_check,
             spare_pool: Pool::new(pool.bytes_max() / 8),
             responses: ResponseBudget(pool.clone()),
+            transcoder: Transcoder::new(),
             pool,
             call_timeout: REQUEST_TIMEOUT,
         }

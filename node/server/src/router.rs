@@ -163,13 +163,16 @@ impl ClientPort {
                         || ui::serve(&request).or_else(|| session::serve(&dispatcher, &request));
                     match matched.is_err().then(file).flatten() {
                         Some(file) => buffer(file?).await,
-                        None => match crate::http::serve(&dispatcher, matched, request).await {
-                            // The conflicting record may be large, so it needs memory like any response.
-                            Err(problem) if problem.record.is_some() => {
-                                buffer(problem.into_response()).await
+                        None => {
+                            let served =
+                                crate::http::serve(&dispatcher, &self.transcoder, matched, request);
+                            match served.await {
+                                Err(problem) if problem.record.is_some() => {
+                                    self.conflict_response(problem).await
+                                }
+                                result => result,
                             }
-                            result => result,
-                        },
+                        }
                     }
                 }
                 Target::Sqs => {
@@ -185,6 +188,14 @@ impl ClientPort {
         let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
         let response = ResponseBody::new(bytes, permit, trailers);
         Ok(Response::from_parts(head, Body::new(response)))
+    }
+
+    /// The conflicting record may be large, so it needs memory and CPU time like any response.
+    async fn conflict_response(&self, problem: Problem) -> ApiResult<http::Response<Bytes>> {
+        let bytes = problem.record.as_ref().map_or(0, |it| it.value.len());
+        let _permit = self.dispatcher.reserve_response(bytes, true)?;
+        let write = move || problem.into_response();
+        buffer(self.transcoder.run(bytes, write).await?).await
     }
 }
 

@@ -101,6 +101,12 @@ impl Pool {
         self.total.0.load(Relaxed).max(0) as usize
     }
 
+    /// Whether the pool is above a mark for large reservations with [`Priority::Normal`].
+    pub fn is_crowded(&self) -> bool {
+        let usage = (self.total.0.load(Relaxed), 0);
+        !self.admits(usize::MAX, Priority::Normal, usage)
+    }
+
     /// Returns an empty permit, whose bytes will also count against `client`.
     #[inline]
     pub fn permit(self: &Arc<Self>, client: Option<&Arc<Usage>>) -> Permit {

@@ -15,17 +15,18 @@ use taskstore_wire::v1;
 
 use self::routes::{RouteMatch, method_matches, not_allowed};
 use crate::error::{ApiResult, Problem, Reason};
-use crate::handlers::dispatch::{Deadline, Dispatcher};
+use crate::handlers::dispatch::{Deadline, Dispatcher, EncodedResponse};
 use crate::handlers::operations::{Content, Operation, Route};
-use crate::json::{self, JsonMessage};
+use crate::json::{self, JsonMessage, Transcoder};
 use crate::net::body::MeteredBody;
 use crate::protocol::Field;
 
 /// Room for the field names of a small response.
 const JSON_BYTES_MIN: usize = 512;
 
-pub async fn serve(
+pub(crate) async fn serve(
     dispatcher: &Dispatcher,
+    transcoder: &Transcoder,
     matched: ApiResult<RouteMatch>,
     request: http::Request<MeteredBody<'_>>,
 ) -> ApiResult<Response<Bytes>> {
@@ -62,7 +63,11 @@ pub async fn serve(
             None if headers::is_compressed(&head.headers) => {
                 return Err(Problem::compressed(Reason::BodyCompressed, "the body"));
             }
-            None => json::read(operation.request, route.body, &params, &body)?,
+            None => {
+                let json = body.clone();
+                let read = move || json::read(operation.request, route.body, &params, &json);
+                transcoder.run(body.len(), read).await??
+            }
         },
     };
     headers::append_fields(operation.request, &head.headers, &mut message)?;
@@ -75,43 +80,45 @@ pub async fn serve(
         .then(|| Box::new(dispatcher.with_handling(headers::handling(&head.headers))));
     let dispatcher = for_batch.as_deref().unwrap_or(dispatcher);
     let response = (operation.serve)(dispatcher, message.into(), deadline).await;
-    let response =
-        response.map_err(|problem| spelling::as_sent(problem, operation.request, &body))?;
+    let EncodedResponse {
+        bytes: encoded,
+        permit: _permit,
+    } = response.map_err(|problem| spelling::as_sent(problem, operation.request, &body))?;
     if offers_protobuf(operation) && headers::prefers_protobuf(&head.headers) {
-        return Ok(respond(
-            StatusCode::OK,
-            headers::PROTOBUF,
-            response.bytes.into(),
-        ));
+        return Ok(respond(StatusCode::OK, headers::PROTOBUF, encoded.into()));
     }
-    let encoded = response.bytes.as_slice();
-    let render = || match operation.response.field("value").filter(|_| is_raw) {
-        Some(value) => {
-            let value = json::last_bytes(encoded, value.number).to_vec();
-            respond(StatusCode::OK, "application/octet-stream", value.into())
-        }
-        None => {
-            let json = JsonMessage::new(operation.response, encoded, with_bytes);
-            let mut text = Vec::with_capacity(JSON_BYTES_MIN + encoded.len());
-            serde_json::to_writer(&mut text, &json).expect("responses serialize to JSON");
-            respond(status(operation, encoded), "application/json", text.into())
-        }
+    let revision =
+        revision_of_record(operation, route).map(|field| json::last_number(&encoded, field.number));
+    let is_unmodified = revision.is_some_and(|revision| {
+        is_conditional_get(operation, route) && headers::matches_etag(revision, &head.headers)
+    });
+    let mut response = if is_unmodified {
+        not_modified()
+    } else if let Some(value) = operation.response.field("value").filter(|_| is_raw) {
+        let value = json::last_bytes(&encoded, value.number).to_vec();
+        respond(StatusCode::OK, "application/octet-stream", value.into())
+    } else if !operation.is_read && dispatcher.pool().is_crowded() {
+        // The pool does not refuse the permit of a write, so a queue of their responses would have no limit.
+        json_response(operation, &encoded, with_bytes)
+    } else {
+        let bytes = encoded.len();
+        let write = move || json_response(operation, &encoded, with_bytes);
+        transcoder.run(bytes, write).await?
     };
-    let Some(revision) = revision_of_record(operation, route) else {
-        return Ok(render());
-    };
-    let revision = json::last_number(encoded, revision.number);
-    // The JSON form includes the lease, which changes without a new revision.
-    let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
-    let etag = headers::etag(revision, is_weak);
-    let is_unmodified =
-        is_conditional_get(operation, route) && headers::matches_etag(revision, &head.headers);
-    let mut response = match is_unmodified {
-        true => not_modified(),
-        false => render(),
-    };
-    response.headers_mut().insert(ETAG, etag);
+    if let Some(revision) = revision {
+        // The JSON form includes the lease, which changes without a new revision.
+        let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
+        let etag = headers::etag(revision, is_weak);
+        response.headers_mut().insert(ETAG, etag);
+    }
     Ok(response)
+}
+
+fn json_response(operation: &Operation, encoded: &[u8], with_bytes: bool) -> Response<Bytes> {
+    let json = JsonMessage::new(operation.response, encoded, with_bytes);
+    let mut text = Vec::with_capacity(JSON_BYTES_MIN + encoded.len());
+    serde_json::to_writer(&mut text, &json).expect("responses serialize to JSON");
+    respond(status(operation, encoded), "application/json", text.into())
 }
 
 /// JSON has each value twice, which is most of the cost of a batch get.

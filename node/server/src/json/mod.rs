@@ -4,11 +4,13 @@
 mod malformed;
 mod read;
 mod scalar;
+mod transcoder;
 mod values;
 mod wire;
 mod write;
 
 pub use self::read::{PathParams, read, read_parameters, read_raw};
+pub(crate) use self::transcoder::Transcoder;
 pub use self::values::{message, values};
 pub use self::wire::{Value, fields, has, last_bytes, last_number, put};
 pub use self::write::{JsonMessage, is_json};

@@ -7,6 +7,7 @@ mod backpressure;
 mod errors;
 mod fixture;
 mod json;
+mod large_json;
 mod openapi;
 mod operations;
 mod overload;

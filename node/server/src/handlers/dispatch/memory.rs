@@ -14,7 +14,7 @@ const EVICTED_RETRY_MS: u64 = 1_000;
 
 impl Dispatcher {
     /// Reserves memory to encode a response. It can be rejected only if its request has changed nothing.
-    pub(in crate::handlers) fn reserve_response(
+    pub(crate) fn reserve_response(
         &self,
         bytes: usize,
         changed_nothing: bool,
