@@ -1,6 +1,6 @@
 """Checks that an installed client can tell which tasks of a half-rejected batch exist.
 
-Arguments: the `taskstore` binary and two free ports. It writes to the current directory.
+Arguments: the `taskstore` binary and two reserved ports. It writes to the current directory.
 """
 
 import subprocess

@@ -99,13 +99,3 @@ fn present(marker: &str) -> bool {
         find(marker).is_some()
     }
 }
-
-/// Returns different ports that are free now.
-pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    let listeners = [(); N].map(|()| std::net::TcpListener::bind("127.0.0.1:0"));
-    let mut ports = [0; N];
-    for (port, listener) in ports.iter_mut().zip(listeners) {
-        *port = listener?.local_addr()?.port();
-    }
-    Ok(ports)
-}

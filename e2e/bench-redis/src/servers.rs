@@ -1,6 +1,5 @@
 //! Starts Redis and its replicas, with an fsync for every write.
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -39,7 +38,7 @@ impl Servers {
         let certificate = (transport == Transport::Tls).then(|| write_certificate(data.path()));
         let mut servers = Servers {
             processes: Vec::new(),
-            primary_port: free_port()?,
+            primary_port: ports::reserve::<1>()?[0],
             certificate: certificate.transpose()?,
             data,
         };
@@ -52,7 +51,7 @@ impl Servers {
 
     /// Returns once the replica has all data.
     pub async fn add_replica(&mut self) -> Result<()> {
-        self.start_server(free_port()?).await
+        self.start_server(ports::reserve::<1>()?[0]).await
     }
 
     async fn start_server(&mut self, port: u16) -> Result<()> {
@@ -163,12 +162,6 @@ impl Servers {
         let connection = client.get_multiplexed_async_connection_with_config(&config);
         connection.await.context("cannot connect to Redis")
     }
-}
-
-pub fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
-        .local_addr()?
-        .port())
 }
 
 pub fn write_certificate(dir: &Path) -> Result<String> {

@@ -2,7 +2,6 @@
 
 use crate::build::cargo::workspace;
 use crate::docs::{Target, rewritten, script};
-use crate::host;
 use crate::process::{output, program, search_path};
 use crate::release::charts;
 use anyhow::{Context, Result, bail};
@@ -18,9 +17,9 @@ pub fn read(page: &Path, target: Target) -> Result<String> {
     commands.with_context(|| format!("{page:?} has nothing to run"))
 }
 
-/// Returns the command that runs `commands` in `dir` on free ports, with `binaries` first on the PATH.
+/// Returns the command that runs `commands` in `dir` on ports of its own, with `binaries` first on the PATH.
 pub fn bash(commands: &str, dir: &Path, binaries: &[PathBuf]) -> Result<Command> {
-    let [client, health] = host::free_ports()?;
+    let [client, health] = ports::reserve()?;
     let serve = format!("taskstore dev --client-port {client} --health-port {health}");
     fs::write(
         dir.join("page.sh"),

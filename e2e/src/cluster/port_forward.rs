@@ -5,7 +5,7 @@ use crate::cluster::store::READY_TIMEOUT;
 use anyhow::{Context, Result};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 const RETRY_DELAY: Duration = Duration::from_millis(300);
@@ -28,11 +28,10 @@ impl PortForward {
     ) -> Result<Self> {
         let (mut addresses, mut kept_open) = (Vec::new(), JoinSet::new());
         for pod in pods {
-            // The port could be taken before kubectl binds it, but that is unlikely.
-            let free = TcpListener::bind("127.0.0.1:0").await?.local_addr()?.port();
-            addresses.push(format!("127.0.0.1:{free}"));
+            let [local] = ports::reserve()?;
+            addresses.push(format!("127.0.0.1:{local}"));
             let (cluster, namespace) = (cluster.clone(), namespace.to_owned());
-            let (pod, ports) = (format!("pod/{pod}"), format!("{free}:{port}"));
+            let (pod, ports) = (format!("pod/{pod}"), format!("{local}:{port}"));
             kept_open.spawn(async move {
                 loop {
                     let arguments = ["--namespace", &namespace, "port-forward", &pod, &ports];

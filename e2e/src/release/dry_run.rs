@@ -3,7 +3,6 @@
 use crate::build::architecture::Architecture;
 use crate::build::cargo::{Build, NODE, OPERATOR};
 use crate::build::{cross, tools};
-use crate::host;
 use crate::process::{output, program};
 use crate::release::artifacts::{
     self, Artifacts, BuildOptions, CHECKSUMS, DOWNLOADS, Images, PUSHED,
@@ -26,7 +25,7 @@ const APACHE: &str = "Apache License";
 
 pub async fn check() -> Result<()> {
     let work = tempfile::tempdir()?;
-    let [port] = host::free_ports()?;
+    let [port] = ports::reserve()?;
     let address = format!("127.0.0.1:{port}");
     let _server = registry::serve(&work.path().join("registry"), &address).await?;
 

@@ -110,7 +110,7 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
     std::os::unix::fs::symlink(workspace().join("crds"), at.join("crds"))?;
     let kubeconfig = at.join("kubeconfig");
     write_kubeconfig(test, &kubeconfig).await?;
-    let [port] = host::free_ports()?;
+    let [port] = ports::reserve()?;
     if commands.contains(IMAGE) {
         commands = commands.replace(IMAGE, &images::product().await?.node.reference);
     }

@@ -1,6 +1,5 @@
 //! Tests that need the IPv6 loopback address.
 
-use std::net::{Ipv6Addr, TcpListener};
 use std::process::Command;
 
 use anyhow::ensure;
@@ -36,8 +35,7 @@ async fn members_replicate_serve_and_fail_over_on_ipv6() {
 #[tokio::test]
 #[ignore = "cargo verify ipv6 runs this if the machine has ::1"]
 async fn dev_listens_on_both_localhost_addresses() {
-    let listeners = [(); 2].map(|()| TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap());
-    let [client, health] = listeners.map(|it| it.local_addr().unwrap().port().to_string());
+    let [client, health] = ports::reserve().unwrap().map(|port| port.to_string());
     let (dir, mut dev) = (tempfile::tempdir().unwrap(), Command::new(TASKSTORE));
     dev.args(["dev", "--client-port", &client, "--health-port", &health]);
     let log = dir.path().join("log");

@@ -2,7 +2,6 @@
 //! There is no scheduler and no kubelet.
 
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -45,7 +44,7 @@ impl ControlPlane {
     pub async fn start(kubernetes: &Path) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let file = |name: &str| dir.path().join(name).display().to_string();
-        let [etcd, peers, port] = free_ports()?;
+        let [etcd, peers, port] = ports::reserve()?;
         let tokens = [TESTER, AUDITED].map(|user| format!("{user},{user},{user},system:masters\n"));
         std::fs::write(file("tokens"), tokens.concat())?;
         let policy = serde_json::json!({
@@ -187,18 +186,6 @@ current-context: real
 "
     );
     Ok(std::fs::write(path, text)?)
-}
-
-/// Returns ports that were free a moment ago. All are reserved at the same time, so that no two are equal.
-pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    let mut ports = [0; N];
-    let mut held = Vec::new();
-    for port in &mut ports {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        *port = listener.local_addr()?.port();
-        held.push(listener);
-    }
-    Ok(ports)
 }
 
 /// Returns the last 20 lines of a log.

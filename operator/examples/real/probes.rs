@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use kube::Client;
 use tokio::process::Child;
 
-use crate::control_plane::{ControlPlane, free_ports, tail};
+use crate::control_plane::{ControlPlane, tail};
 use crate::process::{Binary, Settings};
 
 /// Clock ticks per second, the unit of CPU time in `/proc`.
@@ -21,7 +21,7 @@ pub struct Operator {
 
 impl Operator {
     pub fn start(plane: &ControlPlane, binary: &Binary, name: &str) -> Result<Self> {
-        let [port] = free_ports()?;
+        let [port] = ports::reserve()?;
         let process = binary.start(&Settings {
             name,
             lease: name,

@@ -6,7 +6,7 @@ use anyhow::Result;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use crate::servers::{HOST, free_port, write_certificate};
+use crate::servers::{HOST, write_certificate};
 
 /// The Go benchmarks' `go.mod` has its version.
 pub const PACKAGE: &str = "go.etcd.io/etcd/server/v3";
@@ -22,11 +22,7 @@ impl Servers {
     pub fn start(binary: &Path, dir: &Path) -> Result<Servers> {
         let data = TempDir::with_prefix_in("taskstore-bench-etcd-", dir)?;
         write_certificate(data.path())?;
-        let three = || -> Result<Vec<String>> {
-            (0..3)
-                .map(|_| Ok(format!("{HOST}:{}", free_port()?)))
-                .collect()
-        };
+        let three = || ports::reserve::<3>().map(|it| it.map(|port| format!("{HOST}:{port}")));
         let (addresses, peers) = (three()?, three()?);
         let members: Vec<_> = peers
             .iter()
@@ -58,7 +54,7 @@ impl Servers {
             .collect::<Result<_, _>>()?;
         Ok(Servers {
             processes,
-            addresses,
+            addresses: addresses.into(),
             data,
         })
     }

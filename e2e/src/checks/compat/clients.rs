@@ -225,7 +225,7 @@ impl Today {
     }
 
     async fn reject_half_a_batch(&self, release: &Baseline) -> Result<()> {
-        let (dir, ports) = (tempfile::tempdir()?, host::free_ports::<2>()?);
+        let (dir, ports) = (tempfile::tempdir()?, ports::reserve::<2>()?);
         let mut script = self.python_tool(&release.source().await?, "python3")?;
         script
             .arg(harness().join(FULL_BATCH_SCRIPT))

@@ -4,7 +4,6 @@
 use crate::build::baseline;
 use crate::build::cargo::{harness, workspace};
 use crate::build::tools;
-use crate::host;
 use crate::process::{output, program};
 use anyhow::{Result, ensure};
 use serde_json::Value;
@@ -21,7 +20,7 @@ pub struct Surface {
 
 impl Surface {
     pub async fn of(binary: &Path) -> Result<Surface> {
-        let (dir, [client, health]) = (tempfile::tempdir()?, host::free_ports()?);
+        let (dir, [client, health]) = (tempfile::tempdir()?, ports::reserve()?);
         let ports = [
             format!("--client-port={client}"),
             format!("--health-port={health}"),

@@ -36,7 +36,7 @@ pub async fn start(controllers: &mut Controllers) -> Result<()> {
     home.kubectl(&["patch", "configmap", "argocd-cm", &health])
         .await?;
 
-    let [redis, repository, metrics, more_metrics] = host::free_ports()?;
+    let [redis, repository, metrics, more_metrics] = ports::reserve()?;
     let helm = tools::helm().await?;
     let path = format!(
         "{}:{}",

@@ -3,7 +3,6 @@
 use super::controllers::Controllers;
 use super::repository::Repository;
 use crate::build::ecosystem::{FLUX_HELM, FLUX_KUSTOMIZE, FLUX_SOURCE};
-use crate::host;
 use anyhow::Result;
 use serde_json::{Value, json};
 
@@ -11,7 +10,7 @@ use serde_json::{Value, json};
 pub const SOURCE: &str = "platform";
 
 pub async fn start(controllers: &mut Controllers, repository: &Repository) -> Result<()> {
-    let (home, [storage]) = (controllers.home.clone(), host::free_ports()?);
+    let (home, [storage]) = (controllers.home.clone(), ports::reserve()?);
     let artifacts = controllers.dir().join("artifacts");
     std::fs::create_dir(&artifacts)?;
     let serve = format!(

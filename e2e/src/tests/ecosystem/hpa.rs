@@ -5,7 +5,6 @@ use super::manual::example;
 use crate::build::ecosystem::METRICS_SERVER;
 use crate::cluster::local::layout::kubeconfig;
 use crate::cluster::store::READY_TIMEOUT;
-use crate::host;
 use crate::release::images;
 use crate::tests::TestContext;
 use crate::tests::support::mailer::{self, Backlog, member_containers};
@@ -27,7 +26,7 @@ pub async fn follows_cpu(test: TestContext) -> Result<()> {
 
 async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> {
     let binary = METRICS_SERVER.built().await?.join("bin/metrics-server");
-    let ([port], config) = (host::free_ports()?, kubeconfig().display().to_string());
+    let ([port], config) = (ports::reserve()?, kubeconfig().display().to_string());
     let arguments = format!(
         "--cert-dir . --secure-port {port} --metric-resolution 10s --kubelet-request-timeout 8s --kubelet-insecure-tls \
          --kubelet-preferred-address-types InternalIP --kubeconfig {config} --authentication-kubeconfig {config} \

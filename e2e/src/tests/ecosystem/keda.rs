@@ -5,7 +5,6 @@ use super::manual::manifest;
 use crate::build::ecosystem::KEDA;
 use crate::cluster::local::layout::{PAUSE_IMAGE, kubeconfig};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
-use crate::host;
 use crate::tests::TestContext;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -170,7 +169,7 @@ pub async fn start(
     if let Some(pem) = trusted {
         fs::write(dir.join("trusted/ca.crt"), pem)?;
     }
-    let [grpc, https, metrics] = host::free_ports()?;
+    let [grpc, https, metrics] = ports::reserve()?;
     let environment = [
         ("WATCH_NAMESPACE", test.namespace.as_str()),
         ("POD_NAMESPACE", &home.namespace),

@@ -4,7 +4,6 @@
 use crate::build::cargo::workspace;
 use crate::build::tools;
 use crate::cluster::install::{NAMESPACE, RELEASE};
-use crate::host::free_ports;
 use crate::process::{output, program};
 use crate::release::alerts::queries_of;
 use crate::tests::TestContext;
@@ -68,7 +67,7 @@ impl Prometheus {
             .iter_mut()
             .filter_map(|rule| rule.get_mut("for"))
             .for_each(|wait| *wait = "1m".into());
-        let (dir, [port]) = (tempfile::tempdir()?, free_ports()?);
+        let (dir, [port]) = (tempfile::tempdir()?, ports::reserve()?);
         let global = json!({"scrape_interval": "5s", "evaluation_interval": "5s"});
         let config = json!({"global": global, "rule_files": ["rules.yml"], "scrape_configs": jobs});
         fs::write(dir.path().join("config.yml"), config.to_string())?;
