@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use sim_os::net::are_connected;
-use sim_os::{Process, State, now};
+use sim_os::{Machine, Process, State, now};
 
 use super::{Invariant, Violation, quorum};
 use crate::disk::Hang;
@@ -83,8 +83,7 @@ impl Monitor {
         for pod in kubernetes.pods.borrow().values() {
             let mut members = items(&status["members"]).iter();
             let member = members.find(|it| it["pod"] == pod.key.name && it["role"] != "Leaving");
-            let is_visible =
-                is_hung(pod) && is_in_use(pod) && are_connected(operator, pod.node.machine);
+            let is_visible = is_hung(pod) && is_in_use(pod) && can_report(pod, operator);
             let Some((member, process)) = member.zip(process(pod)).filter(|_| is_visible) else {
                 continue;
             };
@@ -133,6 +132,12 @@ fn process(pod: &Pod) -> Option<Process> {
 
 fn is_hung(pod: &Pod) -> bool {
     matches!(pod.volume.state().hang, Some(Hang::Writes | Hang::All))
+}
+
+/// A member that is told to stop closes its admin port first, and then waits for its disk.
+fn can_report(pod: &Pod, operator: Machine) -> bool {
+    let is_terminating = (pod.container.as_ref()).is_some_and(|it| it.is_terminating());
+    !is_terminating && are_connected(operator, pod.node.machine)
 }
 
 /// A member need not touch a damaged volume, nor one that it has not formatted. A restore writes to the latter.
