@@ -8,7 +8,7 @@ services:
       context: ..
       dockerfile: charts/Containerfile
       target: taskstore
-    command: [dev, --listen-ip=0.0.0.0, --data-dir=/data]
+    command: [dev, --listen-ip=0.0.0.0, --open, --data-dir=/data]
     ports: ["127.0.0.1:7400:7400"]
     volumes: ["data:/data"]
     # A new volume belongs to root.

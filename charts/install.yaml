@@ -445,9 +445,8 @@ spec:
             properties:
               access:
                 description: |-
-                  Authentication and authorization (RBAC). If unset, any client that reaches the client port has full access.
-                  Changes take effect within seconds, as the AccessReady condition reports. In sidecar mode, enabling it first
-                  triggers a rolling update that gives your containers a token.
+                  Your own rules for authentication and authorization (RBAC). Optional. Mutable: takes effect within seconds, as
+                  the AccessReady condition reports. Setting it ends the default access, unless `defaultAccess` is Namespace.
                 properties:
                   audiences:
                     description: |-
@@ -461,9 +460,7 @@ spec:
                     maxItems: 8
                     type: array
                   oidc:
-                    description: |-
-                      OpenID Connect provider for the `user` and `group` subjects. Requires feature level 9. Optional. Mutable: takes
-                      effect within seconds.
+                    description: 'OpenID Connect provider for the `user` and `group` subjects. Optional. Mutable: takes effect within seconds.'
                     properties:
                       audience:
                         description: Audience that tokens must have, usually the client ID. Required. Mutable.
@@ -476,9 +473,7 @@ spec:
                         minLength: 1
                         type: string
                       extraAudiences:
-                        description: |-
-                          Other accepted audiences, at most 8, such as the client ID of the CLI. Requires feature level 10. Optional.
-                          Mutable.
+                        description: Other accepted audiences, at most 8, such as the client ID of the CLI. Optional. Mutable.
                         items:
                           maxLength: 253
                           minLength: 1
@@ -686,6 +681,11 @@ spec:
                       `destination.url`. After a restart or a leader outage, the store then serves only once it has reached the
                       bucket. Defaults to false. Mutable.
                     type: boolean
+                  allowUnencrypted:
+                    description: |-
+                      Turns encryption off if `destination` has no `encryptionKeys`. Otherwise the store keeps the keys that it has
+                      used before, or that it was restored with. Defaults to false. Mutable.
+                    type: boolean
                   bytesPerSecondMax:
                     anyOf:
                     - type: integer
@@ -824,8 +824,7 @@ spec:
                       while an older backup exists. Defaults to the newest 14.
                     properties:
                       count:
-                        default: 14
-                        description: Number of most recent backups to keep, 1 to 1000. Defaults to 14. Mutable.
+                        description: Number of most recent backups to keep, 1 to 1000. Defaults to 14, or to unlimited if `days` is set. Mutable.
                         format: int32
                         maximum: 1000
                         minimum: 1
@@ -861,25 +860,39 @@ spec:
                   timeZone:
                     default: UTC
                     description: |-
-                      IANA time zone of the schedule, such as `Europe/Berlin`. A local time that daylight saving skips does not run
-                      that day, and one that it repeats runs twice. Defaults to UTC. Mutable.
+                      IANA time zone of the schedule, such as `Europe/Berlin`. A local time that daylight saving skips runs right
+                      after the change, and one that it repeats runs once, as in task schedules. Defaults to UTC. Mutable.
                     maxLength: 64
                     minLength: 1
                     type: string
                   whenRecreated:
-                    default: StartEmpty
+                    default: Wait
                     description: |-
-                      What a new cluster without volumes does if the bucket has a predecessor: a store with the same name and
-                      namespace. Restore recovers its data once it has written nothing for two minutes, and waits while the bucket is
-                      unavailable. It requires `logShipping`. StartEmpty only sets the BackupConflict condition. Defaults to
-                      StartEmpty. Mutable.
+                      What a new cluster does if the bucket has a predecessor: a store with the same name and namespace. Wait is
+                      Stalled until you choose. Restore recovers the predecessor's data once it has written nothing for two minutes,
+                      and requires `logShipping`. With either, a cluster starts only once it has searched the bucket. StartEmpty only
+                      sets the BackupConflict condition. Defaults to Wait. Mutable.
                     enum:
+                    - Wait
                     - StartEmpty
                     - Restore
                     type: string
                 required:
                 - destination
                 type: object
+              defaultAccess:
+                description: |-
+                  Who has access without a rule in `access`. Namespace: whoever has a token from the Secret NAME-credentials, and
+                  your containers in sidecar mode. None: nobody, except that with `tls.clientCaSecretName` and without `access`,
+                  any valid client certificate has full access. Open: anyone who can reach the client port. Defaults to None if
+                  `access` or `tls.clientCaSecretName` is set, and otherwise to Namespace. Mutable: opening a store triggers a
+                  rolling update.
+                enum:
+                - Namespace
+                - None
+                - Open
+                - null
+                type: string
               env:
                 description: |-
                   Environment variables of the members and restore tests, at most 64, such as `HTTPS_PROXY` and `NO_PROXY` for the
@@ -981,9 +994,10 @@ spec:
                 type: array
               featureLevel:
                 description: |-
-                  Highest feature level that the store may use, at least 6. While an upgraded store keeps its level, reverting
-                  `image` loses nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade
-                  is finalized seven days after its rolling update. Optional. Mutable.
+                  Highest feature level that the store may use. While an upgraded store keeps its level, reverting `image` loses
+                  nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade is finalized
+                  seven days after its rolling update. 6 to 9 only hold a running store that is below level 10, and block a change
+                  of its image: this version's members raise every store to at least 10. Optional. Mutable.
                 format: int64
                 maximum: 1000
                 minimum: 6
@@ -1108,8 +1122,8 @@ spec:
                 description: |-
                   Memory and storage quotas for store namespaces: at most 256 patterns in all, each listed once. For each
                   namespace, only the quota with the most specific pattern applies. A namespace at its quota rejects creates, and
-                  nothing is deleted. Requires feature level 7. Optional. Mutable: takes effect within seconds and without a
-                  restart, as the QuotasReady condition reports.
+                  nothing is deleted. Optional. Mutable: takes effect within seconds and without a restart, as the QuotasReady
+                  condition reports.
                 items:
                   description: Limits each matching namespace separately. It reserves nothing, and history does not count against it.
                   properties:
@@ -2274,6 +2288,9 @@ spec:
                 type: string
             type: object
             x-kubernetes-validations:
+            - fieldPath: .defaultAccess
+              message: 'defaultAccess must not be Open while access is set: an open store ignores access rules'
+              rule: '!has(self.defaultAccess) || self.defaultAccess != ''Open'' || !has(self.access)'
             - fieldPath: .replicas
               message: 'replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it; to scale an app in sidecar mode freely, set spec.members'
               rule: has(self.members) || self.replicas in [0, 1, 3, 5, 7]
@@ -2375,7 +2392,7 @@ spec:
               rule: '!has(self.backup) || !has(self.backup.jitter) || (self.backup.jitter.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.backup.jitter) <= duration(''12h''))'
             - fieldPath: .backup.keep.count
               message: backup.keep.count must be between 1 and 1000
-              rule: '!has(self.backup) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)'
+              rule: '!has(self.backup) || !has(self.backup.keep.count) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)'
             - fieldPath: .backup.keep.days
               message: backup.keep.days must be between 1 and 3650
               rule: '!has(self.backup) || !has(self.backup.keep.days) || (self.backup.keep.days >= 1 && self.backup.keep.days <= 3650)'
@@ -2586,7 +2603,7 @@ spec:
                               and higher lease tokens. False if the bucket is read-only.
                             type: boolean
                           hadAccessRules:
-                            description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                            description: 'Whether the source store had access rules. They are never restored: those of the spec replace them.'
                             type: boolean
                           logId:
                             description: The last log entry that was restored.
@@ -2776,7 +2793,7 @@ spec:
                 type: object
               capacity:
                 description: |-
-                  The memory and storage budgets and their use, from feature level 7. Use is rounded down by up to 1/64 of the
+                  The memory and storage budgets and their use. Use is rounded down by up to 1/64 of the
                   budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
                 properties:
                   history:
@@ -2902,6 +2919,16 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              defaultAccess:
+                description: |-
+                  The default access that is in effect. Not set while a store that was created open by an earlier version is still
+                  open.
+                enum:
+                - Namespace
+                - None
+                - Open
+                - null
+                type: string
               divergence:
                 description: |-
                   Set once members are found to have different states. It stays until the members of only one side remain, and the
@@ -2947,6 +2974,17 @@ spec:
                 - index
                 - sides
                 - since
+                type: object
+              encryptionKeys:
+                description: The keys that the store's data has been encrypted with in a bucket. They apply if `backup.destination` has none.
+                properties:
+                  name:
+                    description: Name of the Secret. Required. Mutable.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - name
                 type: object
               featureLevel:
                 description: |-
@@ -3043,9 +3081,7 @@ spec:
                       - state
                       type: object
                     diskHung:
-                      description: |-
-                        True while a sync or write to the member's disk has not returned for 30 s. Members of earlier versions do not
-                        report this.
+                      description: True while a sync or write to the member's disk has not returned for 30 s.
                       type: boolean
                     diskStalled:
                       description: |-
@@ -3484,7 +3520,7 @@ spec:
                       and higher lease tokens. False if the bucket is read-only.
                     type: boolean
                   hadAccessRules:
-                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                    description: 'Whether the source store had access rules. They are never restored: those of the spec replace them.'
                     type: boolean
                   logId:
                     description: The last log entry that was restored.
@@ -4118,6 +4154,15 @@ spec:
                           description: Media type of the payload, such as application/json. At most 128 bytes, no control characters.
                           maxLength: 128
                           type: string
+                        delay:
+                          description: Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes not_before_ms. From 1ms to 3650d.
+                          maxLength: 24
+                          minLength: 2
+                          pattern: ^([0-9]{1,5}d|([0-9]{1,6}h)?([0-9]{1,7}m)?([0-9]{1,9}s)?([0-9]{1,12}ms)?)$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'must be a duration from 1ms to 3650d, with a unit: ms, s, m, h or d'
+                            rule: 'self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 3650 : self.matches(''^([0-9]+(h|m|s|ms))+$'') && duration(self) >= duration(''1ms'') && duration(self) <= duration(''315360000000ms'')'
                         group:
                           description: Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit their concurrency or keep each in FIFO order. At most 128 bytes, no control characters.
                           maxLength: 128
@@ -4893,7 +4938,7 @@ spec:
                       and higher lease tokens. False if the bucket is read-only.
                     type: boolean
                   hadAccessRules:
-                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                    description: 'Whether the source store had access rules. They are never restored: those of the spec replace them.'
                     type: boolean
                   logId:
                     description: The last log entry that was restored.
@@ -5265,6 +5310,10 @@ rules:
   - apiGroups: [taskstore.dev]
     resources: [taskstoreclusters/status, taskstorenamespaces/status, taskstorebackups/status, taskstorerestores/status]
     verbs: [update]
+  # A finalizer pauses the schedules of a deleted TaskStoreNamespace.
+  - apiGroups: [taskstore.dev]
+    resources: [taskstorenamespaces]
+    verbs: [patch]
   # Restores create clusters, and then give up the ownership of their fields.
   # Schedules create backups, and retention deletes them.
   - apiGroups: [taskstore.dev]

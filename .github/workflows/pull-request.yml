@@ -20,12 +20,12 @@ jobs:
         checks:
           - fmt imports clippy generated workflow charts test compat
           - python outbox go conformance typescript azure ipv6 ui site sign-in
-          - sim soak memory optimized instructions compat-clients work packages
+          - sim soak memory compat-clients work packages
           - operator images e2e
     steps:
       - uses: actions/checkout@v5
         with:
-          # The compat check reads earlier releases.
+          # Some checks read the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup

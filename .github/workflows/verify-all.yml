@@ -14,7 +14,7 @@ jobs:
         # A job may run for six hours at most. `cargo verify workflow` fails if a check is missing here.
         checks:
           - fmt imports clippy generated workflow charts test
-          - upgrade compat compat-clients semver manuals memory optimized instructions soak porcupine
+          - upgrade compat compat-clients manuals memory instructions soak porcupine
           - python outbox go conformance typescript azure ipv6 ui site sign-in keycloak work packages
           - sim planted
           - images containerfile release
@@ -23,20 +23,13 @@ jobs:
           - monitoring
           - macos arm64 cgroup-v2
           - fuzz
-        node: ["26"]
-        include:
-          # The oldest version that the TypeScript package supports.
-          - checks: conformance typescript
-            node: "20"
     steps:
       - uses: actions/checkout@v5
         with:
-          # Some checks read earlier releases.
+          # Some checks read the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          node-version: ${{ matrix.node }}
       - if: contains(matrix.checks, 'macos')
         run: rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu
       - if: contains(matrix.checks, 'release')

@@ -1,7 +1,16 @@
-//! `spec.access`: authentication and authorization (RBAC). `taskstore dev --access` reads the same format from a file.
+//! `spec.access` and `spec.defaultAccess`: authentication and authorization (RBAC). `taskstore dev --access` reads the
+//! format of the former from a file.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// Who has access without a rule in `spec.access`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum DefaultAccess {
+    Namespace,
+    None,
+    Open,
+}
 
 /// Authorization (RBAC) on the client port. A request is denied unless a rule allows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -21,8 +30,7 @@ pub struct Access {
     #[schemars(length(min = 1, max = 253))]
     pub tokens_secret_name: Option<String>,
 
-    /// OpenID Connect provider for the `user` and `group` subjects. Requires feature level 9. Optional. Mutable: takes
-    /// effect within seconds.
+    /// OpenID Connect provider for the `user` and `group` subjects. Optional. Mutable: takes effect within seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcProvider>,
 
@@ -50,8 +58,7 @@ pub struct OidcProvider {
     #[schemars(length(min = 1, max = 253))]
     pub audience: String,
 
-    /// Other accepted audiences, at most 8, such as the client ID of the CLI. Requires feature level 10. Optional.
-    /// Mutable.
+    /// Other accepted audiences, at most 8, such as the client ID of the CLI. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub extra_audiences: Vec<String>,

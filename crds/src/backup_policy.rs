@@ -12,6 +12,7 @@ use crate::schedule::{Schedule, ScheduleError};
 
 /// The chart's alert allows a nightly backup to be 12 hours late.
 const JITTER_MAX: SignedDuration = SignedDuration::from_hours(12);
+const KEEP_COUNT_DEFAULT: i32 = 14;
 
 /// Destination, schedule and retention of a cluster's backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -28,8 +29,8 @@ pub struct BackupPolicy {
     #[schemars(length(min = 1, max = 128))]
     pub schedule: String,
 
-    /// IANA time zone of the schedule, such as `Europe/Berlin`. A local time that daylight saving skips does not run
-    /// that day, and one that it repeats runs twice. Defaults to UTC. Mutable.
+    /// IANA time zone of the schedule, such as `Europe/Berlin`. A local time that daylight saving skips runs right
+    /// after the change, and one that it repeats runs once, as in task schedules. Defaults to UTC. Mutable.
     #[serde(default = "default_time_zone")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: String,
@@ -63,12 +64,17 @@ pub struct BackupPolicy {
     #[serde(default)]
     pub allow_takeover: bool,
 
-    /// What a new cluster without volumes does if the bucket has a predecessor: a store with the same name and
-    /// namespace. Restore recovers its data once it has written nothing for two minutes, and waits while the bucket is
-    /// unavailable. It requires `logShipping`. StartEmpty only sets the BackupConflict condition. Defaults to
-    /// StartEmpty. Mutable.
+    /// What a new cluster does if the bucket has a predecessor: a store with the same name and namespace. Wait is
+    /// Stalled until you choose. Restore recovers the predecessor's data once it has written nothing for two minutes,
+    /// and requires `logShipping`. With either, a cluster starts only once it has searched the bucket. StartEmpty only
+    /// sets the BackupConflict condition. Defaults to Wait. Mutable.
     #[serde(default)]
     pub when_recreated: WhenRecreated,
+
+    /// Turns encryption off if `destination` has no `encryptionKeys`. Otherwise the store keeps the keys that it has
+    /// used before, or that it was restored with. Defaults to false. Mutable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unencrypted: bool,
 
     /// Cluster IDs of stores that do not count as predecessors, at most 64. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -95,6 +101,10 @@ impl BackupPolicy {
         self.when_recreated == WhenRecreated::Restore
     }
 
+    pub fn searches_before_start(&self) -> bool {
+        self.when_recreated != WhenRecreated::StartEmpty
+    }
+
     pub fn schedule(&self) -> Result<Schedule, ScheduleError> {
         Schedule::parse(&self.schedule, &self.time_zone)
     }
@@ -119,6 +129,7 @@ impl Default for BackupPolicy {
             log_shipping: default_log_shipping(),
             allow_takeover: false,
             when_recreated: WhenRecreated::default(),
+            allow_unencrypted: false,
             ignore_predecessors: Vec::new(),
             drill_every: default_drill_every(),
             bytes_per_second_max: None,
@@ -127,13 +138,13 @@ impl Default for BackupPolicy {
 }
 
 /// Backup retention. A backup that exceeds either limit is deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Keep {
-    /// Number of most recent backups to keep, 1 to 1000. Defaults to 14. Mutable.
-    #[serde(default = "default_keep_count")]
+    /// Number of most recent backups to keep, 1 to 1000. Defaults to 14, or to unlimited if `days` is set. Mutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
-    pub count: i32,
+    pub count: Option<i32>,
 
     /// Maximum age of a backup in days, 1 to 3650. Defaults to unlimited. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -141,12 +152,11 @@ pub struct Keep {
     pub days: Option<i32>,
 }
 
-impl Default for Keep {
-    fn default() -> Self {
-        Self {
-            count: default_keep_count(),
-            days: None,
-        }
+impl Keep {
+    /// Returns `None` for any number.
+    pub fn max_count(&self) -> Option<i32> {
+        self.count
+            .or(self.days.is_none().then_some(KEEP_COUNT_DEFAULT))
     }
 }
 
@@ -166,6 +176,15 @@ fn default_log_shipping() -> bool {
     true
 }
 
-fn default_keep_count() -> i32 {
-    14
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_age_alone_keeps_any_number_of_backups() {
+        let max_count = |json| serde_json::from_str::<Keep>(json).unwrap().max_count();
+        assert_eq!(max_count("{}"), Some(14));
+        assert_eq!(max_count(r#"{"days": 90}"#), None);
+        assert_eq!(max_count(r#"{"days": 90, "count": 3}"#), Some(3));
+    }
 }

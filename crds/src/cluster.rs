@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use settings::entry_name::EntryName;
 
-use crate::access::Access;
+use crate::access::{Access, DefaultAccess};
 use crate::autoscaling::Autoscaling;
 use crate::backup_policy::BackupPolicy;
 use crate::capacity::{QUOTA_PATTERNS_MAX, Quota};
@@ -174,9 +174,10 @@ pub struct TaskStoreClusterSpec {
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
-    /// Highest feature level that the store may use, at least 6. While an upgraded store keeps its level, reverting
-    /// `image` loses nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade
-    /// is finalized seven days after its rolling update. Optional. Mutable.
+    /// Highest feature level that the store may use. While an upgraded store keeps its level, reverting `image` loses
+    /// nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade is finalized
+    /// seven days after its rolling update. 6 to 9 only hold a running store that is below level 10, and block a change
+    /// of its image: this version's members raise every store to at least 10. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 6, max = 1000))]
     pub feature_level: Option<u32>,
@@ -199,16 +200,24 @@ pub struct TaskStoreClusterSpec {
     #[serde(default)]
     pub tls: ClientTls,
 
-    /// Authentication and authorization (RBAC). If unset, any client that reaches the client port has full access.
-    /// Changes take effect within seconds, as the AccessReady condition reports. In sidecar mode, enabling it first
-    /// triggers a rolling update that gives your containers a token.
+    /// Your own rules for authentication and authorization (RBAC). Optional. Mutable: takes effect within seconds, as
+    /// the AccessReady condition reports. Setting it ends the default access, unless `defaultAccess` is Namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
 
+    /// Who has access without a rule in `access`. Namespace: whoever has a token from the Secret NAME-credentials, and
+    /// your containers in sidecar mode. None: nobody, except that with `tls.clientCaSecretName` and without `access`,
+    /// any valid client certificate has full access. Open: anyone who can reach the client port. Defaults to None if
+    /// `access` or `tls.clientCaSecretName` is set, and otherwise to Namespace. Mutable: opening a store triggers a
+    /// rolling update.
+    // No schema default: the API server would also apply it to the stores of an operator that is not upgraded yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_access: Option<DefaultAccess>,
+
     /// Memory and storage quotas for store namespaces: at most 256 patterns in all, each listed once. For each
     /// namespace, only the quota with the most specific pattern applies. A namespace at its quota rejects creates, and
-    /// nothing is deleted. Requires feature level 7. Optional. Mutable: takes effect within seconds and without a
-    /// restart, as the QuotasReady condition reports.
+    /// nothing is deleted. Optional. Mutable: takes effect within seconds and without a restart, as the QuotasReady
+    /// condition reports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = QUOTA_PATTERNS_MAX))]
     pub quotas: Vec<Quota>,
@@ -342,6 +351,7 @@ impl Default for TaskStoreClusterSpec {
             storage: Storage::default(),
             tls: ClientTls::default(),
             access: None,
+            default_access: None,
             quotas: Vec::new(),
             grants: Vec::new(),
             service: ClientService::default(),

@@ -56,11 +56,14 @@ string_enum! {
         TLSReady,
         /// `spec.paused` is set.
         Paused,
-        /// The rules in `spec.access` are in effect. Present only while `spec.access` is set or being removed.
+        /// The rules in `spec.access` are in effect. Present only while `spec.access` is set.
         AccessReady,
+        /// The default access is in effect. Present only without `spec.access`, and while authorization is enabled.
+        // Not AccessReady, because an earlier operator disables authorization if it finds that without `spec.access`.
+        DefaultAccessReady,
         /// The quotas in `spec.quotas` are in effect. Present only while `spec.quotas` is set or being removed.
         QuotasReady,
-        /// No store namespace is at its memory or storage limit. Present only from feature level 7.
+        /// No store namespace is at its memory or storage limit.
         CapacityAvailable,
         /// The store needs more memory or storage than autoscaling can give it. Present only with `spec.autoscaling`, or
         /// while the memory is above the spec's.
@@ -72,7 +75,7 @@ string_enum! {
         /// A standby could take over now. Present only on a standby and its TaskStoreRestore, and on a store that has
         /// `spec.backup.allowTakeover` or is sealed.
         TakeoverReady,
-        /// A restored store lacks the access rules or the backups that its source had. Present only while `True`.
+        /// A restored store lacks the backups that its source had. Present only while `True`.
         Unprotected,
         /// The bucket has another store with this name and namespace. Present only while `True`.
         BackupConflict,
@@ -107,6 +110,8 @@ string_enum! {
         AppNotReady,
         /// Kubernetes cannot create app pods, for example because of a quota.
         AppPodsRejected,
+        /// An earlier version created this store without authorization. Its rolling update to this version closes it.
+        StillOpen,
         /// The operator may not read or write the Deployment of the app pods.
         DeploymentRejected,
         /// The spec is invalid. The members keep running with the last valid spec.
@@ -187,7 +192,7 @@ string_enum! {
         WaitingForAcknowledgement,
         /// The TaskStoreRestore in `spec.restoredBy` does not exist yet.
         WaitingForRestore,
-        /// A member is searching the bucket for a predecessor, because `backup.whenRecreated` is Restore.
+        /// A member is searching the bucket for a predecessor, before the store starts.
         SearchingBucket,
         /// The bucket has several predecessors. List all but one in `backup.ignorePredecessors`.
         PredecessorAmbiguous,
@@ -241,6 +246,8 @@ string_enum! {
         MemberDamaged,
         /// A member's image does not support the store's feature level.
         MemberTooOld,
+        /// The store is below feature level 10, so a rolling update cannot change its image.
+        UpgradeBlocked,
         /// A volume is missing, or is not the one that the member was bound to.
         VolumeLost,
         /// A volume cannot be expanded to `storage.size`.
@@ -273,7 +280,7 @@ string_enum! {
         RotatingAuthority,
         /// A Secret referenced by `spec.tls` or `spec.access` does not exist.
         SecretMissing,
-        /// A Secret referenced by `spec.tls` or `spec.access` has invalid contents.
+        /// A Secret referenced by `spec.tls` or `spec.access`, or the Secret NAME-credentials, cannot be used.
         SecretInvalid,
 
         // Paused. Progressing also uses PausedBySpec.
@@ -341,22 +348,22 @@ string_enum! {
         ClusterNotFound,
         /// The store namespace belongs to another Kubernetes namespace. See `spec.grants` of the cluster.
         NotGranted,
-        /// The store's image predates TaskStoreNamespace.
-        StoreTooOld,
         /// A split has given the store namespace to another store.
         ServedElsewhere,
 
-        // AccessReady. SecretMissing and SecretInvalid are listed above.
+        // AccessReady and DefaultAccessReady. SecretMissing and SecretInvalid are listed above.
         /// The access rules are in effect.
         RulesCount,
-        /// The store's feature level does not support these rules yet. It keeps its previous ones, or stays open.
+        /// The store's feature level does not support some of the grants, so only the others are in effect.
         RulesTooEarly,
         /// The access rules are invalid. The last valid rules stay in effect.
         RulesRefused,
         /// The API server's signing keys (JWKS) for ServiceAccount tokens cannot be fetched.
         KeysUnread,
-        /// Containers in sidecar mode have no token yet, so the previous rules stay in effect.
+        /// Pods must be recreated first, so the previous rules stay in effect.
         RulesWaitForPods,
+        /// A new store serves nobody until its access rules are in effect.
+        RulesPending,
 
         // QuotasReady.
         /// The quotas are in effect.
@@ -409,6 +416,8 @@ string_enum! {
         TakeoverNotAllowed,
         /// A switchover is waiting, because the primary has shipped nothing for a minute.
         PrimarySilent,
+        /// The primary admits clients without a token, and the standby would reject them.
+        PrimaryOpen,
         /// An object in the bucket is missing, corrupt or encrypted with an unknown key.
         LogUnreadable,
         /// Another standby has taken over the whole primary.
@@ -423,13 +432,11 @@ string_enum! {
         TooManySplits,
 
         // Unprotected.
-        /// The source store had access rules, and the spec has none.
-        AccessRulesDropped,
         /// The spec has no `backup`.
         BackupsDropped,
 
         // BackupConflict.
-        /// The bucket has a predecessor whose data this store lacks.
+        /// The bucket has a predecessor whose data this store lacks. A new store is Stalled until you recover or ignore it.
         PredecessorFound,
         /// `backup.ignorePredecessors` lists this store, so a recovery would not choose it.
         OwnIdIgnored,
@@ -452,8 +459,10 @@ impl ConditionType {
     pub fn is_healthy_when_true(self) -> bool {
         use ConditionType::*;
         match self {
-            Ready | Quorate | MembershipStable | TLSReady | AccessReady | QuotasReady
-            | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => true,
+            Ready | Quorate | MembershipStable | TLSReady | AccessReady | DefaultAccessReady
+            | QuotasReady | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => {
+                true
+            }
             Progressing | Degraded | Paused | ScalingLimited | Unprotected | BackupConflict
             | Diverged | ZonesSkewed | FeatureLevelHeld | Reconciling | Stalled => false,
         }
@@ -472,7 +481,7 @@ impl Reason {
             | Superseded | LogUnreadable | AnotherSuccessor | AppNotReady | NothingToReplaceFrom
             | WaitingForAcknowledgement | MemberTooOld | VolumeRetired | VolumeGrowthRefused
             | OperationOverdue | ImageUnavailable | ItemsRejected | ReplayCrashes | StopBeforeRejected
-            | DeploymentRejected => true,
+            | DeploymentRejected | UpgradeBlocked | PredecessorFound => true,
             Serving | NotInitialized | NoLeader | MembersNotReady | Deleting | Hibernated | QuorumAlive
             | QuorumLost | NotObserved | Settled | Bootstrapping | Adopting | ScalingOut | ScalingIn
             | Replacing | Hibernating | RollingOut | Recovering | Restoring | Resizing | Healing
@@ -488,14 +497,14 @@ impl Reason {
             | DestinationRefused | DestinationUnavailable | LogNotShipped | NotRecoverable | DrillPassed
             | DrillFailed | NotDrilled | DrillOverdue | Pending | Running | Verifying | BackingUp
             | Stopping | Starting | Completed | Failed | FoundInBucket | Applied | ClusterNotFound
-            | NotGranted | StoreTooOld | ServedElsewhere | RulesCount | RulesTooEarly | RulesRefused
+            | NotGranted | ServedElsewhere | RulesCount | RulesTooEarly | RulesRefused
             | KeysUnread | RulesWaitForPods | QuotasApplied | QuotasPending | QuotasRejected
             | WithinLimits | NamespaceFull | WithinRange | Growing | AtMaximum | GrowthFailed
             | AboveMaximum | LimitOverridden | HeartbeatFailing | WaitingForBackup | ItemsWaiting | OwnIdIgnored
             | TakeoverAllowed | TakeoverPending | Draining | Sealed | SuccessorUnknown | Standby
             | Following | Promoting | PrimaryNotFound | TakeoverNotAllowed | PrimarySilent
-            | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | AccessRulesDropped
-            | BackupsDropped | PredecessorFound | HeldBySpec | FinalizationScheduled | StatesDiffer
+            | NamespaceNotFound | NamespaceMoved | NamespaceDeleted | TooManySplits | RulesPending | StillOpen | PrimaryOpen
+            | BackupsDropped | HeldBySpec | FinalizationScheduled | StatesDiffer
             | CannotCommit | ZoneHoldsQuorum | AppPodsRejected => false,
         }
     }

@@ -1,24 +1,18 @@
 //! Parses durations such as `90s`, `5m` and `1h30m`.
 
+use std::sync::LazyLock;
+
+use jiff::SignedDuration;
+use regex::Regex;
+
 /// Matches everything that [`seconds`] accepts, and the empty string.
 pub const PATTERN: &str = "^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$";
-const DIGITS_MAX: usize = 5;
 
 pub fn seconds(text: &str) -> Option<u64> {
-    let mut rest = text;
-    let mut sum = None;
-    for (unit, unit_seconds) in [('h', 3600), ('m', 60), ('s', 1)] {
-        let Some((digits, after)) = rest.split_once(unit) else {
-            continue;
-        };
-        let is_number = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-        if !is_number || digits.len() > DIGITS_MAX {
-            return None;
-        }
-        sum = Some(sum.unwrap_or(0) + digits.parse::<u64>().ok()? * unit_seconds);
-        rest = after;
-    }
-    sum.filter(|_| rest.is_empty())
+    static SYNTAX: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(PATTERN).expect("a valid pattern"));
+    let duration: SignedDuration = SYNTAX.find(text)?.as_str().parse().ok()?;
+    duration.as_secs().try_into().ok()
 }
 
 #[cfg(test)]
@@ -34,6 +28,10 @@ mod tests {
             ("1h0m1s", Some(3601)),
             ("24h", Some(86_400)),
             ("99999s", Some(99_999)),
+            ("99999h99999m99999s", Some(99_999 * 3_661)),
+            ("007m", Some(420)),
+            ("0s", Some(0)),
+            ("PT5M", None),
             ("100000s", None),
             ("", None),
             ("5", None),

@@ -30,8 +30,8 @@ pub const CA_VOLUME: &str = "taskstore-ca";
 /// The CA for client certificates. It is a separate volume so that nothing else waits for the user's Secret.
 pub const CLIENTS_CA_VOLUME: &str = "taskstore-clients-ca";
 
-/// Static tokens, from `spec.access.tokensSecretName`.
-pub const TOKENS_VOLUME: &str = "taskstore-tokens";
+/// The static tokens that a member accepts: the default ones, and those from `spec.access.tokensSecretName`.
+pub const TOKENS_VOLUME: &str = "taskstore-member-tokens";
 
 pub const BACKUP_VOLUME: &str = "taskstore-backup";
 pub const BACKUP_KEYS_VOLUME: &str = "taskstore-backup-keys";
@@ -120,8 +120,7 @@ pub mod annotation {
     pub const FROM_SPEC: &str = "taskstore.dev/from-spec";
     /// On a PVC: the storage class, access mode and log budget that the spec requested.
     pub const STORAGE: &str = "taskstore.dev/storage";
-    /// `true` on a PVC whose member may be moved to another zone. Earlier operators did not set it, so an operator
-    /// upgrade moves nobody.
+    /// `true` on a PVC whose member may be moved to another zone. A member without it stays where it is.
     pub const REBALANCE_ZONES: &str = "taskstore.dev/rebalance-zones";
     /// On a retired volume that the operator never deletes: it holds the data from before an in-place restore, is
     /// listed in `spec.recovery.fromClaims`, or held foreign data at bootstrap.
@@ -209,6 +208,11 @@ pub fn ca_bundle(store_namespace: &str) -> String {
 /// The Secret with the client port's certificate, unless the spec provides one.
 pub fn client_secret(cluster: &str) -> String {
     format!("{cluster}-client-tls")
+}
+
+/// The Secret that clients mount, with the store's address, its CA and the default tokens.
+pub fn credentials_secret(cluster: &str) -> String {
+    format!("{cluster}-credentials")
 }
 
 /// The Secret with the last spec that the API server accepted.

@@ -10,6 +10,7 @@ pub const PROBLEM_CHARS_MAX: usize = 512;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WhenRecreated {
     #[default]
+    Wait,
     StartEmpty,
     Restore,
 }

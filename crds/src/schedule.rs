@@ -2,16 +2,18 @@
 
 use cronexpr::{Crontab, parse_crontab};
 use jiff::civil::date;
+use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, Zoned};
+use settings::daylight_saving;
 
 pub mod patterns;
 
-/// A local time that daylight saving skips does not occur that day, and one that it repeats occurs twice.
 #[derive(Clone, Debug)]
 pub struct Schedule {
+    /// The schedule in local time, parsed as if the zone were UTC.
     table: Crontab,
     fields: String,
-    zone: String,
+    zone: TimeZone,
 }
 
 /// Far enough ahead to include a 29 February.
@@ -28,22 +30,26 @@ pub enum ScheduleError {
 
 impl Schedule {
     pub fn parse(fields: &str, zone: &str) -> Result<Self, ScheduleError> {
-        let parse = |zone: &str| {
-            parse_crontab(&format!("{fields} {zone}")).map(|table| Self {
+        let in_utc = parse_crontab(&format!("{fields} UTC"))
+            .ok()
+            .map(|table| Self {
                 table,
                 fields: fields.to_owned(),
-                zone: zone.to_owned(),
-            })
-        };
-        let occurs = |parsed: &Self| parsed.next_after(Timestamp::UNIX_EPOCH).is_some();
-        if !parse("UTC").is_ok_and(|parsed| occurs(&parsed)) {
-            return Err(ScheduleError::Fields);
-        }
-        parse(zone).map_err(|_| ScheduleError::Zone)
+                zone: TimeZone::UTC,
+            });
+        let occurs = |it: &Self| it.next_after(Timestamp::UNIX_EPOCH).is_some();
+        let in_utc = in_utc.filter(occurs).ok_or(ScheduleError::Fields)?;
+        let zone = TimeZone::get(zone).map_err(|_| ScheduleError::Zone)?;
+        Ok(Self { zone, ..in_utc })
     }
 
     /// Returns the first run after `after`, or `None` if there is none within four years.
     pub fn next_after(&self, after: Timestamp) -> Option<Timestamp> {
+        let hour = self.fields.split_whitespace().nth(1)?;
+        daylight_saving::next_tick(hour, &self.zone, after, |after| self.next_in_utc(after))
+    }
+
+    fn next_in_utc(&self, after: Timestamp) -> Option<Timestamp> {
         let usual = self.table.find_next(after).ok();
         let usual = usual.map(|next| next.timestamp());
         let last = self.next_last_of_december(after);
@@ -63,7 +69,7 @@ impl Schedule {
         {
             return None;
         }
-        let zone = &self.zone;
+        let zone = "UTC";
         let find = |table: String, year: i16| -> Option<Zoned> {
             let begins = date(year, 12, 1).at(0, 0, 0, 0).in_tz(zone).ok()?;
             let from = after.max(begins.timestamp() - SignedDuration::from_secs(1));
@@ -220,12 +226,20 @@ mod tests {
                 "2026-03-29T01:00:00Z",
                 Some("2026-03-29T01:00:00Z"),
             ),
-            // The clocks skip half past two on that day.
+            // The clocks skip half past two on that day, so it runs right after the change.
             (
                 "30 2 * * *",
                 "Europe/Berlin",
                 "2026-03-28T01:30:00Z",
                 "2026-03-29T23:59:00Z",
+                Some("2026-03-29T01:00:00Z"),
+            ),
+            // The clocks repeat it on that day, and it has run the first time.
+            (
+                "30 2 * * *",
+                "Europe/Berlin",
+                "2026-10-25T00:30:00Z",
+                "2026-10-25T23:59:00Z",
                 None,
             ),
             // The clock was set back.

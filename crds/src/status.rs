@@ -10,10 +10,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::access::DefaultAccess;
 use crate::autoscaling::AutoscalingStatus;
 use crate::capacity::CapacityStatus;
 use crate::catch_up::CatchUp;
-use crate::destination::Lineage;
+use crate::destination::{Lineage, SecretName};
 use crate::divergence::Divergence;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
@@ -53,7 +54,7 @@ pub struct TaskStoreClusterStatus {
     /// Set while every member supports a higher feature level than the store uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
-    /// The memory and storage budgets and their use, from feature level 7. Use is rounded down by up to 1/64 of the
+    /// The memory and storage budgets and their use. Use is rounded down by up to 1/64 of the
     /// budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<CapacityStatus>,
@@ -82,6 +83,9 @@ pub struct TaskStoreClusterStatus {
     /// What the cluster was restored from, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+    /// The keys that the store's data has been encrypted with in a bucket. They apply if `backup.destination` has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption_keys: Option<SecretName>,
     /// The store that this cluster recovers, or has recovered, because of `backup.whenRecreated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predecessor: Option<ChosenPredecessor>,
@@ -111,6 +115,10 @@ pub struct TaskStoreClusterStatus {
     /// replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay_crash: Option<ReplayCrash>,
+    /// The default access that is in effect. Not set while a store that was created open by an earlier version is still
+    /// open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_access: Option<DefaultAccess>,
     /// State of CA rotation. Set during a rotation, and after one was requested in the spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
@@ -270,8 +278,7 @@ pub struct MemberStatus {
     /// after it returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_stalled: bool,
-    /// True while a sync or write to the member's disk has not returned for 30 s. Members of earlier versions do not
-    /// report this.
+    /// True while a sync or write to the member's disk has not returned for 30 s.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_hung: bool,
     /// When the role or health last changed.
@@ -355,7 +362,7 @@ pub struct Restored {
     /// standby sets this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lossless: bool,
-    /// Whether the source store had access rules. They are never restored: `spec.access` replaces them.
+    /// Whether the source store had access rules. They are never restored: those of the spec replace them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_access_rules: bool,
     /// The `spec.upto` of the TaskStoreRestore, if it had one.

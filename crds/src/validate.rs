@@ -23,6 +23,7 @@ use std::cmp::Ordering;
 
 use kube::ResourceExt;
 
+use crate::access::DefaultAccess;
 use crate::cluster::TaskStoreCluster;
 use crate::job::Job;
 use crate::names::{CLUSTER_NAME_CHARS_MAX, is_own_secret};
@@ -140,6 +141,15 @@ pub const RULES: &[Rule] = &[
         is_valid: |new, _| {
             let secret = new.spec.tls.secret_name.as_deref();
             !secret.is_some_and(|secret| is_own_secret(&new.name_any(), secret))
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.defaultAccess",
+        cel: "!has(self.defaultAccess) || self.defaultAccess != 'Open' || !has(self.access)",
+        message: "defaultAccess must not be Open while access is set: an open store ignores access rules",
+        is_valid: |new, _| {
+            new.spec.default_access != Some(DefaultAccess::Open) || new.spec.access.is_none()
         },
     },
     Rule {
@@ -439,10 +449,12 @@ pub const RULES: &[Rule] = &[
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.keep.count",
-        cel: "!has(self.backup) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)",
+        cel: "!has(self.backup) || !has(self.backup.keep.count) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)",
         message: "backup.keep.count must be between 1 and 1000",
         is_valid: |new, _| {
-            backup::of(new).is_none_or(|policy| (1..=BACKUPS_KEPT_MAX).contains(&policy.keep.count))
+            backup::of(new)
+                .and_then(|policy| policy.keep.count)
+                .is_none_or(|count| (1..=BACKUPS_KEPT_MAX).contains(&count))
         },
     },
     Rule {

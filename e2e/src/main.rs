@@ -28,10 +28,8 @@ enum Command {
     Advisories(advisories::Options),
     /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
-    /// Build the earlier binary of the upgrade test, and print its path
+    /// Build the last release's `taskstore`, and print its path
     Baseline,
-    /// Record the OpenAPI document and the metrics of each supported version, for `cargo verify compat`
-    RecordCompat,
     /// Run the cluster test of `cargo verify cgroup-v2` (used by its virtual machine)
     #[command(hide = true)]
     CgroupV2Guest,
@@ -64,7 +62,6 @@ enum Command {
     /// Regenerate the README's screenshot of the web UI
     Screenshot,
     /// Run end-to-end tests on Kubernetes
-    #[command(alias = "stories")]
     E2e(tests::Selection),
     /// Run all checks and tests, or the named ones
     Verify(verify::Selection),
@@ -94,7 +91,6 @@ enum ClusterCommand {
         nodes: Vec<String>,
     },
     /// Reconnect a partitioned node
-    #[command(alias = "mend")]
     Heal { node: String },
     /// Run the volume provisioner (used by the control plane)
     #[command(hide = true)]
@@ -118,8 +114,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Artifacts(settings) => {
             println!("{}", artifacts::write(&settings).await?.display())
         }
-        Command::RecordCompat => e2e::checks::compat::member::record().await?,
-        Command::Baseline => println!("{}", baseline::OLDEST.binary().await?.display()),
+        Command::Baseline => println!("{}", baseline::binary().await?.display()),
         Command::CgroupV2Guest => cgroup_v2::guest::main().await?,
         Command::Cluster(command) => cluster(command).await?,
         Command::Demo(settings) if settings.app_pods => {
@@ -209,23 +204,6 @@ mod cli_tests {
     fn parse(line: &str) -> Result<Command, clap::Error> {
         let words = ["harness"].into_iter().chain(line.split(' '));
         Arguments::try_parse_from(words).map(|arguments| arguments.command)
-    }
-
-    #[test]
-    fn aliases_mean_the_same_as_the_documented_names() {
-        for (alias, documented) in [
-            ("stories create", "e2e create"),
-            ("e2e --slice 7", "e2e --sample 7"),
-            ("cluster mend worker-1", "cluster heal worker-1"),
-            ("verify stories page", "verify e2e ui"),
-            (
-                "artifacts --registry r --only-here",
-                "artifacts --registry r --native-only",
-            ),
-        ] {
-            let parsed = |line| format!("{:?}", parse(line).expect(line));
-            assert_eq!(parsed(alias), parsed(documented));
-        }
     }
 
     #[test]

@@ -15,8 +15,8 @@ const BATCH = 1_000;
 async function work(namespace, queue, count, outcome) {
   const ids = [];
   while (ids.length < count) {
-    const tasks_max = Math.min(BATCH, count - ids.length);
-    const { tasks } = await post(`${namespace}/queues/${queue}/tasks:claim`, { tasks_max });
+    const max_tasks = Math.min(BATCH, count - ids.length);
+    const { tasks } = await post(`${namespace}/queues/${queue}/tasks:claim`, { max_tasks });
     assert.notEqual(tasks.length, 0, `only ${ids.length} of ${count} tasks were available`);
     const settles = tasks.map(({ task: { id }, lease_token }, index) => {
       const [verb, fields] = outcome(ids.length + index);
@@ -42,7 +42,7 @@ function mail(index) {
     customer: `cus_${letters(index + 1, 14)}`,
     path: `/v1/${letters(index % 30, 6).toLowerCase()}/${TEMPLATES[index % 3]}`,
   };
-  return { json, attempts_max: index % 8 < 3 ? 1 : 5 };
+  return { json, max_attempts: index % 8 < 3 ? 1 : 5 };
 }
 
 async function create(namespace, count, task) {
@@ -81,8 +81,8 @@ async function fail(namespace, language, count, status, task = mail) {
 
 // Leaves 300 old dead letters, 30,000 completed tasks and 4,000 new failures with three causes.
 async function seedIncident(namespace) {
-  await put(`${namespace}/queues/mail`, { retry_ms_first: 3_600_000 });
-  const bounced = await fail(namespace, "node", 300, 400, (index) => ({ ...mail(index), attempts_max: 1 }));
+  await put(`${namespace}/queues/mail`, { backoff_initial_ms: 3_600_000 });
+  const bounced = await fail(namespace, "node", 300, 400, (index) => ({ ...mail(index), max_attempts: 1 }));
   await create(namespace, 30_000, () => ({}));
   await work(namespace, "mail", 30_000, () => ["complete"]);
   const broken = [

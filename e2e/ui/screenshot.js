@@ -16,7 +16,7 @@ const wave = (second, period, mean) => Math.round(mean * (1 + 0.6 * Math.sin((2 
 // `creates` is the number of new tasks in a given second, and `slots` how many tasks run for each second. Every
 // `failEvery`th attempt fails.
 const QUEUES = [
-  { name: "billing/invoices", creates: (s) => (s % 75 < 10 ? 22 : 1), slots: 5, settings: { running_max: 5 } },
+  { name: "billing/invoices", creates: (s) => (s % 75 < 10 ? 22 : 1), slots: 5, settings: { max_concurrency: 5 } },
   { name: "billing/payouts", creates: (s) => (s % 5 === 0 ? 1 : 0), slots: 0, settings: { max_length: 55 } },
   { name: "media/thumbnails", creates: (s) => wave(s, 100, 22), slots: 24, failEvery: 90 },
   { name: "shop/emails", creates: (s) => wave(s, 45, 11), slots: 16 },
@@ -39,7 +39,7 @@ async function simulate(queue, startedMs) {
     const tasks = Array.from({ length: queue.creates(second) }, () => ({}));
     if (tasks.length > 0) await post(`${route(queue)}/tasks:batch`, { tasks });
     if (running.length > 0) await post(`${namespace}/tasks:settle`, { settles: running.map(outcome) });
-    if (queue.slots > 0) running = (await post(`${route(queue)}/tasks:claim`, { tasks_max: queue.slots })).tasks;
+    if (queue.slots > 0) running = (await post(`${route(queue)}/tasks:claim`, { max_tasks: queue.slots })).tasks;
   }
 }
 

@@ -88,7 +88,7 @@ test("on-call retries a task and is in the audit log, and no other site can use 
   const page = await signIn(t, "on-call", "tasks/shop-eu/retried");
   await page.getByText(`"${SECRET}"`).waitFor();
   await page.getByRole("button", { name: "Retry", exact: true }).click();
-  await page.getByRole("button", { name: "Cancel", exact: true }).waitFor();
+  await page.getByText("Waiting for a worker.").waitFor();
   const { caller, result, request } = auditLog().find((line) => line.action === "act");
   assert.deepEqual([caller, result, JSON.parse(request).ids], ["user on-call@example.com", "OK", ["retried"]]);
 
@@ -122,8 +122,7 @@ test("support sees counts and no payload in the UI, and signs in again when the 
     if (process.env.SCREENSHOTS)
       await page.screenshot({ path: `${process.env.SCREENSHOTS}/monitor-${path.basename(view)}.png` });
   }
-  await page.getByRole("button", { name: "Retry", exact: true }).click();
-  await page.getByText("user support@example.com lacks the Manage permission").waitFor();
+  assert.equal(await page.getByRole("button", { name: /^(Retry|Rerun|Delete)/ }).count(), 0);
 
   const url = page.url();
   await page.context().clearCookies({ name: /^_oauth2_proxy/ });

@@ -40,9 +40,11 @@ async function request(method, route, body) {
 
 const get = (route) => request("GET", route);
 const post = (route, body = {}) => request("POST", route, body);
+const patch = (route, body) => request("PATCH", route, body);
+const remove = (route) => request("DELETE", route);
 const put = (route, body) => request("PUT", route, body);
 
-const launchBrowser = () =>
+const launchBrowser = (hosts = [ADDRESS]) =>
   chromium.launch({
     executablePath: process.env.CHROMIUM,
     // Chromium's sandbox does not work as root.
@@ -53,8 +55,8 @@ const launchBrowser = () =>
       "--disable-quic",
       "--disable-sync",
       "--no-first-run",
-      `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${ADDRESS}`,
+      `--host-resolver-rules=MAP * ~NOTFOUND, ${hosts.map((host) => `EXCLUDE ${host}`).join(", ")}`,
     ],
   });
 
-module.exports = { ADDRESS, STORE, get, launchBrowser, post, put, startStore };
+module.exports = { ADDRESS, STORE, get, launchBrowser, patch, post, put, remove, startStore };

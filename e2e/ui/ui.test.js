@@ -12,6 +12,7 @@ const { after, before, beforeEach, test } = require("node:test");
 const axe = require("axe-core");
 const { seedIncident, work } = require("./incident.js");
 const { ADDRESS, STORE, get, launchBrowser, post, put, startStore } = require("./support.js");
+const { ORDER, base64, createTasks, createWorkflow, declineOrder, settle } = require("./tasks.js");
 
 const MARKUP = `<img src=x onerror="document.title='injected'"><script>document.title='injected'</script>`;
 // Worker names are limited to 64 bytes.
@@ -24,49 +25,19 @@ let directory, stopStore, browser, context, page;
 const externalRequests = [];
 const consoleErrors = [];
 
-const base64 = (content) => Buffer.from(content).toString("base64");
-const createTasks = (queue, count, task = () => ({})) =>
-  post(`${queue}/tasks:batch`, { tasks: Array.from({ length: count }, (_, index) => task(index)) });
-
-// Claims one task and settles it.
-async function settle(queue, verb, body) {
-  const { tasks } = await post(`${queue}/tasks:claim`);
-  const namespace = queue.split("/")[0];
-  const { lease_token, task } = tasks[0];
-  await post(`${namespace}/tasks/${encodeURIComponent(task.id)}:${verb}`, { lease_token, ...body });
-}
-
-// Each step is [kind, fields], last step first. It gets the id `name-kind`, and by default a queue of that name.
-// Links name kinds.
-function createWorkflow(namespace, name, steps) {
-  const id = (kind) => kind && `${name}-${kind}`;
-  const effects = steps.map(([kind, { parent, waits_with, queue = id(kind), ...fields } = {}]) => {
-    const waits = Boolean(waits_with) || steps.some(([, other]) => other?.parent === kind);
-    const links = { parent: id(parent), waits_with: id(waits_with), needs_success: waits && !fields.cleanup };
-    return { create: { queue, task: { id: id(kind), kind, ...links, ...fields } } };
-  });
-  return post(`${namespace}/records:write`, { effects });
-}
-
-const ORDER = [
-  ["notify"],
-  ["ship", { parent: "notify" }],
-  ["invoice", { parent: "notify", waits_with: "ship" }],
-  ["charge", { parent: "ship" }],
-];
-
-async function declineOrder(namespace, name, error = "The card was declined.") {
-  await createWorkflow(namespace, name, ORDER);
-  await settle(`${namespace}/queues/${name}-charge`, "fail", { error, discard: true });
-}
-
 async function seed() {
   const mail = "shop/queues/mail";
-  await put(mail, { max_length: 150, running_max: 8, starts_max: 600, starts_per_ms: 90_000, retry_ms_first: 500 });
+  await put(mail, {
+    max_length: 150,
+    max_concurrency: 8,
+    rate_limit: 600,
+    rate_period_ms: 90_000,
+    backoff_initial_ms: 500,
+  });
   await createTasks(mail, 130, (index) => ({ id: `mail-${String(index).padStart(3, "0")}`, kind: "welcome" }));
   await settle(mail, "complete", { result: base64("sent") });
   await settle(mail, "fail", { error: "The mailbox is full.", discard: true });
-  await post(`${mail}/tasks:claim`, { tasks_max: 2, lease_ms: HOUR_MS, worker: "mailer-1" });
+  await post(`${mail}/tasks:claim`, { max_tasks: 2, lease_ms: HOUR_MS, worker: "mailer-1" });
   await post(`${mail}/tasks:claim`, { lease_ms: HOUR_MS, worker: SHORT_MARKUP });
   const payload = JSON.stringify({ total: 12.5, note: MARKUP, big: "BIG" }).replace('"BIG"', "12345678901234567890");
   await post("shop/queues/orders/tasks", {
@@ -122,7 +93,7 @@ const visible = (locator) => locator.waitFor();
 const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true });
 const row = (name) => page.getByRole("row", { name });
 const link = (name) => page.getByRole("link", { name, exact: true });
-const button = (name) => page.getByRole("button", { name, exact: true });
+const button = (name) => page.getByRole("button", { name, exact: true, disabled: false });
 const errorBanner = (hasText) => page.getByRole("alert").filter({ hasText });
 const detail = (term) => page.locator(`dt:text-is("${term}") + dd`);
 const notice = (hasText) => page.getByRole("status").filter({ hasText });
@@ -388,8 +359,9 @@ test("schedules are listed by namespace and link to their last task", async () =
   await visible(row("tick Paused"));
   await put("jobs/schedules/tick", { queue: "ticks", every_ms: HOUR_MS, task: { json: { a: 1 } } });
   await pollNow();
-  await button("Pause").click();
   await visible(row("tick Paused Every 1 h"));
+  await button("Resume").click();
+  await visible(row("tick Every 1 h"));
   await button("Run now").click();
   assert.equal(await field("Payload").textContent(), '{\n  "a": 1\n}');
 });
@@ -604,7 +576,7 @@ test("selecting tasks pauses the list, and an action reports those that it could
 test("a slow scan delays nothing else, and is polled less often", async () => {
   await page.clock.install();
   const scans = [];
-  await page.route("**/tasks:failures", (route) => scans.push(route));
+  await page.route("**/tasks:failures?*", (route) => scans.push(route));
   await open("#/queues/shop/orders");
   await listShows("bad");
   await page.clock.fastForward(6_000);
@@ -615,7 +587,7 @@ test("a slow scan delays nothing else, and is polled less often", async () => {
   await button("Retry these").click();
   await visible(button("Retry 1 task"));
   assert.equal(scans.length, 1);
-  await Promise.all([page.waitForRequest("**/tasks:failures"), page.clock.fastForward(40_000)]);
+  await Promise.all([page.waitForRequest("**/tasks:failures?*"), page.clock.fastForward(40_000)]);
 });
 
 test("a repeated error is shown once, and earlier errors follow the payload", async () => {
@@ -625,13 +597,13 @@ test("a repeated error is shown once, and earlier errors follow the payload", as
   for (const error of ["größe", long, long, long]) await settle(queue, "fail", { error, retry_after_ms: 0 });
   await open("#/tasks/shop/again");
   await visible(field("Payload"));
-  assert.deepEqual(await page.locator("pre").allTextContents(), [long, "input", "größe"]);
+  assert.deepEqual(await page.locator("#view pre").allTextContents(), [long, "input", "größe"]);
   await visible(page.getByText("3 times since"));
 });
 
 test("a queue can be paused and resumed, and its tasks explain the wait", async () => {
   const queue = "shop/queues/parcels";
-  await createTasks(queue, 1, () => ({ id: "parcel/1", group: "ada", labels: ["fragile"], run_ms_max: 90_000 }));
+  await createTasks(queue, 1, () => ({ id: "parcel/1", group: "ada", labels: ["fragile"], timeout_ms: 90_000 }));
   await open("#/queues/shop/parcels");
   await button("Pause").click();
   await visible(button("Resume"));
@@ -697,43 +669,116 @@ test("an unreachable store is reported until it is back", async () => {
   assert.match(await queueValue("shop/mail", "Created/min"), /^[–0]$/, "the log replay is not a burst of tasks");
 });
 
-test("a store with access rules asks for a token, which lasts until the tab is closed", async () => {
-  const token = "on-call-".repeat(4);
-  await fs.mkdir(path.join(directory, "tokens"));
-  await fs.writeFile(path.join(directory, "tokens", "on-call"), token);
-  const rules = { tokensSecretName: "tokens", rules: [{ to: [{ token: "on-call" }], may: ["Create", "Read"] }] };
-  const accessFile = path.join(directory, "access.yaml");
-  await fs.writeFile(accessFile, JSON.stringify(rules));
-  const stop = await startStore(path.join(directory, "secured"), { port: 7410, flags: ["--access", accessFile] });
-  try {
-    const url = `http://${ADDRESS}:7410`;
-    const headers = { Authorization: `Bearer ${token}` };
-    await fetch(`${url}/v1/namespaces/default/queues/secret/tasks`, { method: "POST", body: "{}", headers });
-    const wrong = "x".repeat(32);
-    const rejection = await fetch(`${url}/v1/queues`, { headers: { Authorization: `Bearer ${wrong}` } });
-    const { reason, detail: message } = await rejection.json();
-    assert.equal(reason, "TOKEN_INVALID");
-    await page.goto(`${url}/ui/`);
-    const input = field("Access token");
-    await visible(input);
-    assert.equal(await page.locator("#error").textContent(), "");
-    await checkAppearance("sign-in");
-    await input.fill(wrong);
-    await input.press("Enter");
-    await visible(errorBanner(message));
-    await input.fill(token);
-    await input.press("Enter");
-    await visible(row("default/secret"));
-    await page.reload();
-    await visible(row("default/secret"));
-    assert.ok(!page.url().includes(token));
-    const other = await context.newPage();
-    await other.goto(`${url}/ui/`);
-    await visible(other.getByLabel("Access token"));
-    await other.close();
-  } finally {
-    await stop();
+// Starts a store in which each token's name has these rules, and returns its URL. A token is its name, padded.
+const tokenOf = (name) => name.padEnd(32, "-");
+async function storeWithRules(t, port, grants) {
+  const dir = await fs.mkdtemp(path.join(directory, "secured-"));
+  await fs.mkdir(path.join(dir, "tokens"));
+  const all = { admin: [{ may: ["Create", "Work", "Read", "Write", "Manage"], namespaces: ["*"] }], ...grants };
+  for (const name of Object.keys(all)) await fs.writeFile(path.join(dir, "tokens", name), tokenOf(name));
+  const rules = Object.entries(all).flatMap(([token, own]) => own.map((rule) => ({ to: [{ token }], ...rule })));
+  const accessFile = path.join(dir, "access.yaml");
+  await fs.writeFile(accessFile, JSON.stringify({ tokensSecretName: "tokens", rules }));
+  t.after(await startStore(path.join(dir, "data"), { port, flags: ["--access", accessFile] }));
+  const url = `http://${ADDRESS}:${port}`;
+  for (const [method, route, body] of [
+    ["POST", "queues/secret/tasks", { id: "order/4711", json: 1 }],
+    ["PUT", "schedules/daily", { queue: "secret", every_ms: 24 * HOUR_MS, task: {} }],
+  ]) {
+    const options = { method, body: JSON.stringify(body), headers: { Authorization: `Bearer ${tokenOf("admin")}` } };
+    assert.ok((await fetch(`${url}/v1/namespaces/default/${route}`, options)).ok);
   }
+  return url;
+}
+
+test("a store with access rules asks for a token until it gets a valid one, and again after signing out", async (t) => {
+  const url = await storeWithRules(t, 7410, { unnamed: [] });
+  const input = field("Access token");
+  async function paste(text) {
+    await input.fill(text);
+    await input.press("Enter");
+  }
+  const signOut = () => page.getByRole("button", { name: "Sign out" }).click();
+  await page.goto(`${url}/ui/`);
+  await visible(page.locator("#token:focus"));
+  assert.equal(await page.locator("#error").textContent(), "");
+  await checkAppearance("sign-in");
+  for (const [text, message] of [
+    ["x".repeat(32), "The store does not accept this token."],
+    [`é${tokenOf("admin")}`, "A token is one line of ASCII characters."],
+  ]) {
+    await paste(text);
+    await visible(page.locator("#sign-in").getByText(message));
+    await visible(page.locator("#token:focus"));
+  }
+
+  await paste(tokenOf("unnamed"));
+  await visible(errorBanner("token unnamed lacks"));
+  await signOut();
+  await paste(` “${tokenOf("admin")}” `);
+  await visible(row("default/secret"));
+  await page.reload();
+  await visible(row("default/secret"));
+  const other = await context.newPage();
+  await other.goto(`${url}/ui/`);
+  await visible(other.getByLabel("Access token"));
+  await other.close();
+  await signOut();
+  await visible(input);
+
+  await page.goto(`${url}/ui/#token=${tokenOf("admin")}`);
+  await visible(row("default/secret"));
+  assert.ok(!page.url().includes(tokenOf("admin")));
+});
+
+test("the sign-in form shows the command that prints the default token", async () => {
+  const command = "kubectl get secret demo-credentials --namespace shop -o go-template='{{.data.token}}'";
+  const json = {
+    reason: "TOKEN_MISSING",
+    detail: `send \`Authorization: Bearer TOKEN\`; print it with \`${command}\``,
+  };
+  await page.route(/\/(v1\/|ui\/session\?)/, (route) => route.fulfill({ status: 401, json }));
+  await page.goto(`${STORE}/ui/`);
+  await visible(page.getByText(command, { exact: true }));
+  await checkAppearance("sign-in-command");
+});
+
+test("each caller is offered only what it may do, and told if it sees only a part", async (t) => {
+  const url = await storeWithRules(t, 7420, {
+    monitor: [{ may: ["Monitor"], namespaces: ["*"] }],
+    "on-call": [{ may: ["Read", "Manage"], queues: ["sec*"] }],
+    sender: [
+      { may: ["Create", "Read"], namespaces: ["*"] },
+      { may: ["Manage"], queues: ["other"] },
+    ],
+  });
+  const writes = /^(Create task|Pause|Run now|Rerun|(Cancel|Delete)( all)?)$/;
+  async function offered(view, text) {
+    await page.goto(`${url}/ui/#/${view}`);
+    await visible(page.locator("#view").getByText(text).first());
+    return page.getByRole("button", { name: writes, disabled: false }).allTextContents();
+  }
+  for (const [name, queue, task, schedule] of [
+    ["monitor", [], []],
+    ["sender", ["Create task"], ["Rerun"], []],
+    ["on-call", ["Pause", "Cancel all", "Delete all"], ["Cancel", "Delete"], ["Pause"]],
+  ]) {
+    await page.goto(`${url}/ui/#token=${tokenOf(name)}`);
+    await visible(page.getByRole("banner").getByText(`token ${name}`));
+    await visible(row("default/secret"));
+    assert.deepEqual(await offered("queues/default/secret", "order/4711"), queue, name);
+    assert.deepEqual(await offered("tasks/default/order%2F4711", "Payload size"), task, name);
+    assert.equal(await page.getByRole("link", { name: "Schedules" }).isVisible(), Boolean(schedule), name);
+    if (schedule) assert.deepEqual(await offered("schedules/default", "daily"), schedule, name);
+    assert.equal(await page.getByText("Your permissions may hide").isVisible(), name === "on-call", name);
+  }
+
+  await page.getByRole("button", { name: "Pause" }).click();
+  await visible(button("Resume"));
+  await offered("workflows/default", "Your permissions may hide some workflows.");
+  await field("Find a task").fill("order/4711");
+  await field("Find a task").press("Enter");
+  await visible(page.getByRole("heading", { name: "order/4711" }));
 });
 
 test("every view is accessible and fits, in light and dark, on a phone and a desktop", async () => {
@@ -765,13 +810,22 @@ test("a task is created, found by its payload after it completes, run again and 
   await button("Create the task").click();
   await visible(errorBanner("The payload is not valid JSON."));
   await checkAppearance("create");
-  await page.getByRole("dialog").getByLabel("Payload").fill(JSON.stringify({ to: "José@example.com", note: MARKUP }));
+  await page
+    .getByRole("dialog")
+    .getByLabel("Payload")
+    .fill(JSON.stringify({ to: "José@example.com", note: MARKUP }));
   await button("Create the task").click();
   await visible(page.getByText("Waiting for a worker."));
   const id = await page.locator("#title").textContent();
-  for (const [worker, verb] of [["pod-1", "fail"], [SHORT_MARKUP, "complete"]]) {
+  for (const [worker, verb] of [
+    ["pod-1", "fail"],
+    [SHORT_MARKUP, "complete"],
+  ]) {
     const [{ lease_token }] = (await post(`${queue}/tasks:claim`, { worker })).tasks;
-    await post(`shop/tasks/${id}:${verb}`, { lease_token, ...(verb === "fail" && { error: "busy", retry_after_ms: 0 }) });
+    await post(`shop/tasks/${id}:${verb}`, {
+      lease_token,
+      ...(verb === "fail" && { error: "busy", retry_after_ms: 0 }),
+    });
   }
   await link("Workers").click();
   await visible(row("pod-1 Idle shop/letters 0"));
@@ -890,33 +944,19 @@ test("the list of workflows filters by status and leads to the stuck order, whic
   await checkAppearance("workflow");
 });
 
-test("below feature level 10, workflows are still listed by status and have their page", async (t) => {
-  t.after(await startStore(path.join(directory, "level-9"), { port: 7420, flags: ["--feature-level", "9"] }));
-  const store = `http://${ADDRESS}:7420`;
-  const send = async (route, data) => (await page.request.post(`${store}/v1/namespaces/old/${route}`, { data })).json();
-  for (const [name, outcome] of Object.entries({
-    stuck: { discard: true },
-    slow: { retry_after_ms: HOUR_MS },
-    new: null,
-  })) {
-    const tasks = [
-      { id: name, needs_success: true },
-      { id: `${name}-charge`, parent: name },
-    ];
-    await send("records:write", { effects: tasks.map((task) => ({ create: { queue: task.id, task } })) });
-    if (!outcome) continue;
-    const [{ lease_token }] = (await send(`queues/${name}-charge/tasks:claim`, {})).tasks;
-    await send(`tasks/${name}-charge:fail`, { lease_token, error: "Declined.", ...outcome });
-  }
-  await page.goto(`${store}/ui/#/workflows/old`);
-  for (const [status, id] of Object.entries({ Running: "new", Failing: "slow", Stuck: "stuck" }))
-    assert.deepEqual(await listedWith(status), [id], status);
-  await link("stuck").click();
-  await statusIs("Stuck");
-  await visible(page.locator("#failing").getByText("Declined."));
-  await button("Cancel workflow").click();
-  await button("Cancel 2 steps").click();
-  await statusIs("Cancelled");
+test("a member of another version is not misread, and the page says what to do", async () => {
+  await open("#/queues/shop/orders");
+  await visible(heading("shop/orders"));
+  // As a member responds that does not know the parameter.
+  const problem = { reason: "INVALID_FIELD", field: "api_version", detail: "api_version is not a parameter" };
+  await page.route("**/v1/**", (route) => {
+    const isNamed = new URL(route.request().url()).searchParams.get("api_version") === "2";
+    return isNamed ? route.fulfill({ status: 400, json: problem }) : route.continue();
+  });
+  await pollNow();
+  await visible(errorBanner("Reload the page once the upgrade has finished."));
+  await Promise.all([page.waitForResponse(/:pause/), button("Pause").click()]);
+  assert.equal((await get("shop/queues/orders")).paused, false);
 });
 
 test("a running order is cancelled from its page, and nothing ships", async (t) => {
@@ -1155,7 +1195,7 @@ test("a stopped workflow, a stopped step and a dead-lettered step can be cancell
     await visible(heading(`${name}-${kind}`));
     for (const label of labels) await button(label).click();
     if (name === "workflow") await visible(notice("Cancelled 4 steps."));
-    await button(labels[0]).waitFor({ state: "detached" });
+    await statusIs("Cancelled");
     assert.equal(await stateOf("steps", `${name}-charge`), "CANCELLED", name);
   }
   await declineOrder("steps", "listed");
@@ -1194,10 +1234,13 @@ test("a delete by filter warns of the steps that a workflow still needs", async 
 
 test("a queue lists its largest groups and why each waits, and then the overridden ones", async () => {
   const queue = "tenants/queues/hooks";
-  await put(queue, { group_running_max: 1 });
-  await post(`${queue}/groups:set`, { group: "acme", limits: { running_max: 5, starts_max: 1, starts_per_ms: HOUR_MS } });
+  await put(queue, { max_group_concurrency: 1 });
+  await post(`${queue}/groups:set`, {
+    group: "acme",
+    settings: { max_concurrency: 5, rate_limit: 1, rate_period_ms: HOUR_MS },
+  });
   await createTasks(queue, 50, (index) => ({ group: index < 30 ? "acme" : MARKUP }));
-  await post(`${queue}/tasks:claim`, { tasks_max: 9, lease_ms: HOUR_MS });
+  await post(`${queue}/tasks:claim`, { max_tasks: 9, lease_ms: HOUR_MS });
   for (const size of [1, 2, 3, 4]) await createTasks(queue, size, () => ({ group: `small-${size}` }));
   await createTasks(queue, 9);
   const idle = [1, 2, 3, 4, 5].map((number) => `idle-${number}`);
@@ -1256,7 +1299,7 @@ test("a group is paused, resumed and given its own limits, and its tasks explain
   await button("Set limits").click();
   await setLimits({ "Max concurrency": "" });
   await row("Max concurrency 3").waitFor({ state: "detached" });
-  assert.deepEqual((await stored()).limits, { running_max: 0, starts_max: 1_200, starts_per_ms: 90_000 });
+  assert.deepEqual((await stored()).settings, { max_concurrency: 0, rate_limit: 1_200, rate_period_ms: 90_000 });
 });
 
 test("on a queue's page, only a tenant is called a group", async () => {
@@ -1276,7 +1319,7 @@ test("on a queue's page, only a tenant is called a group", async () => {
 
 test("the overview shows paused and rate-limited groups, and no age if they have all available tasks", async () => {
   const [hooks, crowd] = ["held/queues/hooks", "held/queues/crowd"];
-  await put(hooks, { group_starts_max: 1, group_starts_per_ms: HOUR_MS });
+  await put(hooks, { group_rate_limit: 1, group_rate_period_ms: HOUR_MS });
   await createTasks(hooks, 372, (index) => ({ group: ["acme", "globex", "initech"][index % 3] }));
   await post(`${hooks}/groups:pause`, { group: "acme" });
   await work("held", "hooks", 2, () => ["complete"]);
@@ -1311,6 +1354,7 @@ test("a dialog focuses its first field, Enter there confirms, and the focus retu
   await field("Duration").fill("10m");
   await page.keyboard.press("Enter");
   await visible(groupRow("acme").getByText(/until \d/));
+  await page.keyboard.press("Tab");
   await focused(button("Resume group"));
   await page.keyboard.press("Enter");
   await focused(button("Go back"));
@@ -1318,17 +1362,14 @@ test("a dialog focuses its first field, Enter there confirms, and the focus retu
   await focused(button("Resume group"));
 });
 
-test("the focus stays on a button that toggles, and moves to a heading if its button is gone", async () => {
+test("the focus stays on a button that toggles or is disabled, and moves to a heading if it is gone", async () => {
   await createTasks("keys/queues/mail", 1);
-  await put("keys/schedules/daily", { queue: "mail", every_ms: 24 * HOUR_MS, task: {} });
-  await open("#/schedules/keys");
-  await button("Pause").press("Enter");
-  await focused(button("Resume"));
   await open("#/queues/keys/mail");
   await button("Show last 24 hours").press("Enter");
   await focused(button("Show last 10 minutes"));
   await button("Pause").press("Enter");
-  await focused(button("Resume"));
+  await visible(button("Resume"));
+  await focused(page.getByRole("button", { name: "Pause", disabled: true }));
   await button("Cancel all").press("Enter");
   await button("Cancel 1 task").press("Enter");
   await focused(page.getByRole("heading", { name: "Tasks", exact: true }));
@@ -1346,7 +1387,8 @@ test("a task says that it waits for a worker that handles its kind", async () =>
 
 test("a task with a long payload and a long error takes two lines of the list", async () => {
   const json = { to: "customer-1041@example.com", template: "welcome", locale: "en-GB", tenant: "acme" };
-  const error = "ConnectionError: HTTPSConnectionPool(host='mail.example.com', port=443): Max retries exceeded with url: /v1";
+  const error =
+    "ConnectionError: HTTPSConnectionPool(host='mail.example.com', port=443): Max retries exceeded with url: /v1";
   await createTasks("shop/queues/dense", 8, () => ({ json, kind: "send-welcome", group: "acme" }));
   await work("shop", "dense", 8, () => ["fail", { error, discard: true }]);
   await open("#/queues/shop/dense");
@@ -1396,4 +1438,161 @@ test("after a bad deploy, three bugs in three languages are three causes, and no
   );
   await pollNow();
   await visible(link("Completed 34,000"));
+});
+
+test("the totals cover more queues than are listed, and the filter takes a namespace", async () => {
+  const create = (_, index) => ({ create: { queue: `q${1_000 + index}`, task: { id: `t${index}` } } });
+  for (const start of [0, 100])
+    await post("eu/records:write", { effects: Array.from({ length: 100 }, (_, index) => create(_, start + index)) });
+  await createTasks("eu/queues/zz", 2);
+  await work("eu", "zz", 2, () => ["fail", { discard: true }]);
+  await open("#/?prefix=eu");
+  await visible(page.getByText("The table and the charts cover 200 of 201 queues."));
+  assert.equal(await detail("Dead-lettered").textContent(), "2");
+  assert.equal(await detail("Available").textContent(), "200");
+});
+
+test("a store that hangs marks the page as stale, and a failed action's error goes when it is back", async () => {
+  await page.clock.install();
+  await open("#/queues/shop/orders");
+  await listShows("bad");
+  await page.route("**/v1/**", () => {});
+  await Promise.all([page.waitForRequest("**/tasks:count?*"), button("Delete all").click()]);
+  await Promise.all([page.waitForRequest("**/v1/queues?*"), pollNow()]);
+  await page.clock.fastForward(5_000);
+  await visible(errorBanner(/The store is not responding\. The page shows data from \d/));
+  await checkAppearance("stale");
+  await page.clock.fastForward(10_000);
+  await notice("Counting tasks").waitFor({ state: "detached" });
+  await visible(button("Dismiss"));
+  await page.unroute("**/v1/**");
+  await page.clock.fastForward(60_000);
+  await pollNow();
+  await page.locator("#error:not(:empty), .stale").first().waitFor({ state: "detached" });
+});
+
+test("a deleted task or workflow, and a mistyped queue or group, say so", async () => {
+  await declineOrder("gone", "w");
+  for (const [view, what, target] of [
+    ["tasks/gone/w-charge", "task", { ids: ["w-charge"] }],
+    ["workflow/gone/w-notify", "workflow", { workflow: "w-notify" }],
+  ]) {
+    await open(`#/${view}`);
+    await visible(heading(view.split("/")[2]));
+    await post("gone/tasks:act", { action: "DELETE", ...target });
+    await pollNow();
+    await visible(page.getByText(`The namespace gone has no such ${what}.`));
+    assert.equal(await page.locator("#view button, #view .badge").count(), 0);
+  }
+  await open("#/queues/shop/mial");
+  await visible(page.getByText("This queue has no tasks and no settings."));
+  await open("#/queues/shop/mail?group=nobody");
+  await visible(page.getByText("This group has no unfinished tasks"));
+});
+
+test("attempts are numbered, and one that was cancelled is listed", async () => {
+  const queue = "tries/queues/q";
+  await post(`${queue}/tasks`, { id: "t", labels: ["a=1", "b"] });
+  for (let attempt = 1; attempt <= 8; attempt++)
+    await settle(queue, "fail", { error: `error ${attempt}`, retry_after_ms: 0 });
+  await open("#/tasks/tries/t");
+  await visible(page.getByText("Earlier attempts are not kept."));
+  await post(`${queue}/tasks:claim`, { worker: "pod-9" });
+  await post("tries/tasks/t:cancel");
+  await page.setViewportSize(PHONE);
+  await visible(row("pod-9 Cancelled or released while it ran"));
+  await visible(row(/^8 .* error 8$/));
+  assert.deepEqual(await page.locator("#attempts tbody th").allTextContents(), ["–", "8", "7", "6", "5", "4"]);
+  assert.equal(await detail("Labels").textContent(), "a=1, b");
+});
+
+test("the previews of large payloads outlast a refresh", async () => {
+  await createTasks("large/queues/q", 60, (index) => ({ id: `t${index}`, json: `task ${index} ${"x".repeat(4_096)}` }));
+  await open("#/queues/large/q");
+  await visible(row("t59").getByText("task 59"));
+  await post("large/tasks/t59:cancel");
+  await pollNow();
+  await visible(row("t59 Cancelled").getByText("task 59"));
+});
+
+test("a queue's settings are edited and reset", async () => {
+  await put("edit/queues/q", { max_attempts: 3, max_bytes: 2_048, retention_ms: HOUR_MS });
+  await open("#/queues/edit/q");
+  await button("Edit settings").click();
+  assert.equal(await field("Max bytes").inputValue(), "2 KiB");
+  await field("Rate limit").fill("99999999999");
+  await button("Save the settings").click();
+  await visible(errorBanner("Rate limit is too large."));
+  await checkAppearance("edit-settings");
+  const typed = { "Rate limit": "1,200", "Rate period": "1m", "Max bytes": "3 MiB", "Max attempts": "" };
+  for (const [label, text] of Object.entries(typed)) await field(label).fill(text);
+  await field("Keep payloads").check();
+  await button("Save the settings").click();
+  await visible(page.getByText("1,200 per 1 min"));
+  const { max_attempts, max_bytes, retention_ms, keep_payloads } = (await get("edit/queues/q")).settings;
+  assert.deepEqual([max_attempts, max_bytes, retention_ms, keep_payloads], [0, 3 << 20, HOUR_MS, true]);
+});
+
+test("a schedule is created and edited, keeps its pause, and shows its next run on a phone", async () => {
+  await page.setViewportSize(PHONE);
+  await open("#/schedules/edit");
+  await button("Create schedule").click();
+  const typed = { Name: "nightly", Queue: "q", Cron: "at night", "Time zone": "Asia/Tokyo" };
+  for (const [label, text] of Object.entries(typed)) await field(label).fill(text);
+  await button("Create the schedule").click();
+  await visible(errorBanner(/^Cron /));
+  await checkAppearance("edit-schedule");
+  await page.setViewportSize(PHONE);
+  await field("Cron").fill("0 9 * * *");
+  await button("Create the schedule").click();
+  await visible(row(/nightly 0 9 \* \* \* Asia\/Tokyo edit\/q Next .* 00:00:00 UTC/));
+  await button("Pause").click();
+  await button("Edit").click();
+  await field("Cron").fill("");
+  await field("Interval").fill("90m");
+  await button("Save the schedule").click();
+  await visible(row("nightly Paused Every 1 h 30 min"));
+});
+
+test("Find lists all tasks that have the id, and a namespace with only records has a tab", async () => {
+  for (const namespace of ["north", "south"]) await post(`${namespace}/queues/q/tasks`, { id: "twin" });
+  await put("only-records/records/users/1", 1);
+  await open();
+  await field("Find a task").fill("twin");
+  await button("Find").click();
+  await visible(link("north/twin"));
+  await checkAppearance("matches");
+  await link("south/twin").click();
+  await visible(link("south/q"));
+  await open("#/records/bank/users%2F");
+  await link("only-records").click();
+  await visible(link("users/1"));
+  assert.equal(await field("Key prefix").inputValue(), "users/");
+  await put("only-records/records/users/2", 2);
+  await button("Reload").click();
+  await visible(link("users/2"));
+});
+
+test("queues without a worker are listed with the workers, and a queue names its own", async () => {
+  await createTasks("staff/queues/lonely", 3);
+  await createTasks("staff/queues/served", 1);
+  await post("staff/queues/served/tasks:claim", { worker: "pod-3" });
+  await open("#/workers");
+  await visible(page.locator("#unserved").getByRole("row", { name: "staff/lonely 3" }));
+  await open("#/queues/staff/served");
+  await visible(page.getByText("Recently claimed by pod-3"));
+});
+
+test("500 parts of different kinds are one card, and a traceback is summed up", async () => {
+  await createWorkflow("wide", "w", [["merge"], ["first", { parent: "merge", queue: "parts" }]]);
+  await createTasks("wide/queues/parts", 500, (index) => ({ kind: `part-${index}`, parent: "w-merge" }));
+  const error = 'Traceback (most recent call last):\n  File "a.py", line 1\n    run()\nKeyError: 7';
+  await settle("wide/queues/parts", "fail", { error, discard: true });
+  await open("#/workflow/wide/w-merge");
+  assert.match(await drawnWorkflow(), /50[01] × parts > merge$/);
+  await visible(page.locator("#failing").getByText("KeyError: 7", { exact: true }));
+  await button("Retry workflow").click();
+  await button("Retry 1 step").click();
+  await button("Dismiss").click();
+  assert.equal(await page.locator("#messages").innerText(), "");
 });

@@ -39,13 +39,13 @@ struct Gate {
 impl FakeBackend for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
-            let Request::Write(Command::Create(create)) = request else {
+            let Request::Write(Command::CreateTasks(create)) = request else {
                 return Err(Error::DiskHighWater);
             };
             let _ = self.arrived.send(());
             self.through.acquire().await.unwrap().forget();
             let created = Created {
-                id: create.tasks[0].id.clone(),
+                id: create.tasks[0].task.id.clone(),
                 revision: 1,
                 existed: false,
             };

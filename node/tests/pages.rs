@@ -33,9 +33,9 @@ fn the_manuals_examples_work_against_a_dev_store() {
 }
 
 fn pages() -> Vec<PathBuf> {
-    // Set to run the manual of an earlier release.
-    let earlier = std::env::var_os("TASKSTORE_MANUAL").map(PathBuf::from);
-    let root = earlier.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    // Set to run the manual of the last release.
+    let given = std::env::var_os("TASKSTORE_MANUAL").map(PathBuf::from);
+    let root = given.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
     let listed = fs::read_dir(root.join("docs")).expect("there are pages");
     let mut pages: Vec<PathBuf> = listed
         .map(|page| page.expect("listed").path())

@@ -49,8 +49,9 @@ use crate::reconcile::reconcile;
 use crate::world::{Key, key};
 use crate::{namespaces, orphans, restores};
 
-/// Short, because a bootstrap takes about twenty consecutive reconciles.
-const DEBOUNCE: Duration = Duration::from_millis(10);
+/// How long triggers are collected, so that a burst causes one reconcile. Short, because a bootstrap takes about twenty
+/// consecutive reconciles.
+const COALESCE: Duration = Duration::from_millis(10);
 /// Concurrent reconciles per set of watches and lane. They mostly wait for the API server.
 const CONCURRENCY: u16 = 16;
 /// A full queue applies backpressure to the watches; nothing is dropped.
@@ -360,14 +361,27 @@ async fn dispatch(
     changes: mpsc::Sender<Key>,
     routine: mpsc::Sender<Key>,
 ) {
-    while let Some(key) = queue.recv().await {
-        // The caches already have the change.
-        let _ = queued.send(key.clone());
-        let _ = match set.lane(&key) {
-            Some(Lane::Changes) => changes.send(key).await,
-            Some(Lane::Routine) | None => routine.send(key).await,
-        };
+    while let Some(keys) = next_batch(&mut queue).await {
+        for key in keys {
+            // The caches already have the change.
+            let _ = queued.send(key.clone());
+            let _ = match set.lane(&key) {
+                Some(Lane::Changes) => changes.send(key).await,
+                Some(Lane::Routine) | None => routine.send(key).await,
+            };
+        }
     }
+}
+
+/// Returns the clusters that are queued within `COALESCE` of the first, each once. kube's own debounce restarts with
+/// every trigger, so it would never reconcile a cluster whose triggers do not pause.
+async fn next_batch(queue: &mut mpsc::Receiver<Key>) -> Option<Vec<Key>> {
+    let mut keys = vec![queue.recv().await?];
+    tokio::time::sleep(COALESCE).await;
+    keys.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(QUEUE));
+    let mut seen = BTreeSet::new();
+    keys.retain(|key| seen.insert(key.clone()));
+    Some(keys)
 }
 
 /// Reconciles the clusters of one lane until `stop`, then finishes the running reconciles.
@@ -393,9 +407,7 @@ async fn run_lane(
         warn!(cluster = %cluster.name_any(), %error, retry_ms = wait.as_millis(), "reconcile failed");
         Requeue::requeue(wait)
     };
-    let config = Config::default()
-        .debounce(DEBOUNCE)
-        .concurrency(CONCURRENCY);
+    let config = Config::default().concurrency(CONCURRENCY);
     let reconciles = applier(run_one, on_error, ctx.clone(), store, requests, config);
     let mut reconciles = std::pin::pin!(reconciles);
     while let Some(outcome) = reconciles.next().await {
@@ -421,7 +433,7 @@ async fn reconcile_in(
         return Ok(Requeue::await_change());
     }
     if !set.running().insert(key.clone()) {
-        return Ok(Requeue::requeue(DEBOUNCE));
+        return Ok(Requeue::requeue(COALESCE));
     }
     let next = reconcile(cluster, ctx.clone(), set.caches.clone()).await;
     set.running().remove(&key);

@@ -24,7 +24,7 @@ use crate::plan::reports::AppPodsState;
 use crate::plan::{Plan, app_pods, plan};
 use crate::restores::handover::hand_over;
 use crate::status;
-use crate::world::{Observed, SecretPoll, is_managed, key, recorded};
+use crate::world::{Observed, SecretPoll, default_access, encryption, is_managed, key, recorded};
 
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Requeue delay after a conflict. The watch event for the newer version usually arrives first.
@@ -73,10 +73,11 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
         return Ok(Requeue::requeue(STALE_RETRY));
     }
     let (spec, rejected) = admit(ctx, stored).await?;
-    let Some(spec) = spec else {
+    let Some(mut spec) = spec else {
         write_status(ctx, stored, status::invalid(stored, &rejected, now)).await?;
         return Ok(Requeue::requeue(ADMISSION_RETRY));
     };
+    encryption::inherit(&mut spec, recorded(stored));
     let cluster = &TaskStoreCluster {
         spec,
         ..stored.clone()
@@ -143,12 +144,17 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
     let mut observed = observed.map_err(kubernetes("observe"))?;
     observed.infer_readiness(recorded(cluster));
     observed.backups.requests = ctx.backups.known(key);
-    if let Some(access) = &cluster.spec.access {
+    if default_access::names_service_account(cluster) {
+        let revoked = cluster
+            .spec
+            .access
+            .as_ref()
+            .and_then(|it| it.revoked.clone());
         // A leaked key was rotated, so the cached keys must be refreshed.
-        let is_revoked = ctx.memory(key, |memory| memory.revoked != access.revoked);
+        let is_revoked = ctx.memory(key, |memory| memory.revoked != revoked);
         let (client, members) = (&ctx.client, &observed.members);
         observed.issuer = ctx.issuer.known(client, members, is_revoked).await;
-        ctx.memory(key, |memory| memory.revoked.clone_from(&access.revoked));
+        ctx.memory(key, |memory| memory.revoked = revoked);
     }
     ctx.memory(key, |memory| {
         let (kept, seen) = (&mut memory.credentials, &observed.credentials);

@@ -1,9 +1,6 @@
 name: setup
 description: Frees disk space and installs the compilers. The harness fetches all other tools itself.
 inputs:
-  node-version:
-    description: The version of Node.js.
-    default: "26"
   cache:
     description: The name of a cache for dependencies and tools. Empty for none, as in a release build.
     default: ""
@@ -22,7 +19,7 @@ runs:
         cache: false
     - uses: actions/setup-node@v6
       with:
-        node-version: ${{ inputs.node-version }}
+        node-version: "26"
     - uses: actions/setup-python@v6
       with:
         python-version: "3.15"

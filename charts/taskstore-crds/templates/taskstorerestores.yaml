@@ -523,7 +523,7 @@ spec:
                       and higher lease tokens. False if the bucket is read-only.
                     type: boolean
                   hadAccessRules:
-                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                    description: 'Whether the source store had access rules. They are never restored: those of the spec replace them.'
                     type: boolean
                   logId:
                     description: The last log entry that was restored.

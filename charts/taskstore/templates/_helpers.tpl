@@ -91,6 +91,10 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters/status, taskstorenamespaces/status, taskstorebackups/status, taskstorerestores/status]
   verbs: [update]
+# A finalizer pauses the schedules of a deleted TaskStoreNamespace.
+- apiGroups: [taskstore.dev]
+  resources: [taskstorenamespaces]
+  verbs: [patch]
 # Restores create clusters, and then give up the ownership of their fields.
 # Schedules create backups, and retention deletes them.
 - apiGroups: [taskstore.dev]

@@ -79,23 +79,21 @@ spec:
             summary: {{ include "taskstore.store" "is rejecting new tasks because its memory is full." }}
             description: Raise spec.resources.limits.memory of the TaskStoreCluster, add workers, or delete tasks or records. Its CapacityAvailable condition names the fullest namespace.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreMemoryFull") }}
-        # A store below feature level 7 has no storage budget and no limits per namespace, so the part after `or` checks the
-        # whole store. That part must not apply later, when history fills the free space. Neither alert fires while
-        # autoscaling is growing the store.
+        # Neither of these two alerts fires while autoscaling is growing the store.
         - alert: TaskStoreMemoryNearlyFull
-          expr: (max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="memory"} / taskstore_namespace_limit_bytes, 1)) > 0.8 or (max by (namespace, taskstore_dev_cluster) (taskstore_memory_data_bytes / (taskstore_memory_budget_bytes > 0)) > 0.8 unless on (namespace, taskstore_dev_cluster) (taskstore_storage_budget_bytes > 0))) unless on (namespace, taskstore_dev_cluster) taskstore_operator_cluster_growing
+          expr: max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="memory"} / taskstore_namespace_limit_bytes, 1)) > 0.8 unless on (namespace, taskstore_dev_cluster) taskstore_operator_cluster_growing
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the memory limit of namespace {{ . }}{{ else }}its memory budget{{ end }}." }}
+            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of the memory limit of namespace {{ $labels.queue_namespace }}." }}
             description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreMemoryNearlyFull") }}
         - alert: TaskStoreNearlyFull
-          expr: (max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="storage"} / taskstore_namespace_limit_bytes, 1)) > 0.9 or ((max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9) unless on (namespace, taskstore_dev_cluster) (taskstore_storage_budget_bytes > 0))) unless on (namespace, taskstore_dev_cluster) taskstore_operator_cluster_growing
+          expr: max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="storage"} / taskstore_namespace_limit_bytes, 1)) > 0.9 unless on (namespace, taskstore_dev_cluster) taskstore_operator_cluster_growing
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the storage limit of namespace {{ . }}{{ else }}its capacity for tasks, payloads or records{{ end }}." }}
+            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of the storage limit of namespace {{ $labels.queue_namespace }}." }}
             description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, raise spec.quotas or spec.storage.size, or split the store. After a split, delete the old copy of the moved namespaces.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreNearlyFull") }}
         # A member may find damage before its first scrape, when `increase` has nothing to compare with.

@@ -16,10 +16,12 @@ spec:
         url: https://mailer.shop.svc:7400/v1/namespaces/default/queues/mail/stats
         valueLocation: available
         targetValue: "20"
-        unsafeSsl: "true"
+        authMode: bearer,tls
+      authenticationRef: {name: mailer}
     - type: metrics-api
       metadata:
         url: https://mailer.shop.svc:7400/v1/namespaces/default/queues/mail/stats
         valueLocation: running
         targetValue: "10"
-        unsafeSsl: "true"
+        authMode: bearer,tls
+      authenticationRef: {name: mailer}

@@ -139,7 +139,7 @@ fn duration(setting: Setting) -> Value {
 /// The API allows 0 for most durations, so their minimums are not among its bounds.
 fn range_ms(setting: Setting) -> (u64, u64) {
     let min = match setting.field.name {
-        "keep_ms" => limits::FINISHED_AGE_MS_MIN,
+        "retention_ms" => limits::FINISHED_AGE_MS_MIN,
         "every_ms" => limits::SCHEDULE_EVERY_MS_MIN,
         "lease_ms" => limits::NEW_TASK_LEASE_MS_MIN,
         _ => 1,

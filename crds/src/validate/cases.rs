@@ -103,6 +103,17 @@ fn creates() -> Vec<Case> {
             Accepted,
         ),
         create("access without rules", json!({"access": {}}), Accepted),
+        create("an open store", json!({"defaultAccess": "Open"}), Accepted),
+        create(
+            "access rules beside the default access",
+            json!({"defaultAccess": "Namespace", "access": {}}),
+            Accepted,
+        ),
+        create(
+            "access rules in an open store",
+            json!({"defaultAccess": "Open", "access": {}}),
+            rejected("spec.defaultAccess", "must not be Open"),
+        ),
         create(
             "a wildcard inside a queue name",
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"], "queues": ["a*b"]}]}}),

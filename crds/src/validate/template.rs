@@ -18,7 +18,8 @@ use crate::names::{
 use crate::template::PodSpecError;
 
 const OWN_PORTS: RangeInclusive<i32> = CLIENT_PORT as i32..=HEALTH_PORT as i32;
-const OWN_VOLUMES: [&str; 7] = [
+const OWN_VOLUMES: [&str; 8] = [
+    TOKENS_VOLUME,
     DATA_VOLUME,
     TLS_VOLUME,
     CA_VOLUME,
@@ -61,16 +62,13 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     found.extend(lost.into_iter().map(|path| violation(path, unknown)));
     found.extend(pod_fields(&pod));
     found.extend(scheduling(cluster, &pod));
-    let mut own_volumes = OWN_VOLUMES.to_vec();
-    // Reserved only with `spec.access`, because older templates may already use the name.
-    own_volumes.extend(cluster.spec.access.as_ref().map(|_| TOKENS_VOLUME));
-    found.extend(volumes(&pod, &own_volumes));
+    found.extend(volumes(&pod));
     if pod.containers.is_empty() {
         let text = "must have at least one container; omit spec.template to disable sidecar mode";
         found.push(violation("containers", text));
     }
     for (path, container) in containers(&pod) {
-        found.extend(container_violations(&path, container, &own_volumes));
+        found.extend(container_violations(&path, container));
     }
     found
 }
@@ -192,10 +190,10 @@ fn scheduling(cluster: &TaskStoreCluster, pod: &PodSpec) -> Vec<Violation> {
     found
 }
 
-fn volumes(pod: &PodSpec, own: &[&str]) -> Vec<Violation> {
+fn volumes(pod: &PodSpec) -> Vec<Violation> {
     let volumes = pod.volumes.iter().flatten().enumerate();
     volumes
-        .filter(|(_, volume)| own.contains(&volume.name.as_str()))
+        .filter(|(_, volume)| OWN_VOLUMES.contains(&volume.name.as_str()))
         .map(|(index, volume)| {
             let text = format!("must not be {}: that volume name is reserved", volume.name);
             violation(format!("volumes[{index}].name"), text)
@@ -215,7 +213,7 @@ fn containers(pod: &PodSpec) -> impl Iterator<Item = (String, &Container)> {
     paths.into_iter().chain(more).zip(all)
 }
 
-fn container_violations(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<Violation> {
+fn container_violations(path: &str, container: &Container) -> Vec<Violation> {
     let mut found = Vec::new();
     if container.name == MEMBER_CONTAINER {
         let text = format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
@@ -253,7 +251,7 @@ fn container_violations(path: &str, container: &Container, own_volumes: &[&str])
     let mounts = mounts.enumerate().map(|at| ("volumeMounts", at));
     let devices = devices.enumerate().map(|at| ("volumeDevices", at));
     for (list, (index, name)) in mounts.chain(devices) {
-        if own_volumes.contains(&name.as_str()) {
+        if OWN_VOLUMES.contains(&name.as_str()) {
             let text = format!("must not be {name}: only the member can mount that volume");
             found.push(violation(format!("{path}.{list}[{index}].name"), text));
         }

@@ -41,10 +41,10 @@ struct Options {
     #[arg(long, global = true, default_value = "/var/tmp")]
     dir: PathBuf,
     /// A `taskstore` binary to measure instead of building this checkout. Repeat it to compare several.
-    #[arg(long, global = true, alias = "program")]
+    #[arg(long, global = true)]
     binary: Vec<PathBuf>,
     /// Compare TaskStore with and without authorization instead, in ten runs.
-    #[arg(long, alias = "rules", conflicts_with = "rounds")]
+    #[arg(long, conflicts_with = "rounds")]
     rbac: bool,
     /// Compare the binaries with each other instead, with this many tasks per call. Ratios are relative to the first.
     #[arg(long, conflicts_with = "rbac", value_parser = clap::value_parser!(u32).range(1..))]
@@ -59,7 +59,7 @@ struct Options {
     #[arg(long, requires = "arrivals")]
     growth_only: bool,
     /// Pipeline each complete with the next claim in both systems, as workers do.
-    #[arg(long, alias = "together")]
+    #[arg(long)]
     pipeline: bool,
     /// Extra argument for `taskstore bench`, such as --with=--shared-client.
     #[arg(long, allow_hyphen_values = true)]
@@ -164,11 +164,10 @@ fn median(runs: &[Run]) -> Run {
 
 async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&str]) -> Result<Run> {
     let mut bench = Command::new(binary);
-    // `--rows`, `--together` and `--rules` are the spellings that every version of `taskstore` accepts.
     bench.args(["bench", "--json"]);
     match options.batch {
-        Some(tasks) => bench.args(["--rows=batch", &format!("--batch={tasks}")]),
-        None => bench.arg("--rows=cycle"),
+        Some(tasks) => bench.args(["--scenarios=batch", &format!("--batch={tasks}")]),
+        None => bench.arg("--scenarios=cycle"),
     };
     bench
         .arg(format!("--clients={clients}"))
@@ -176,7 +175,7 @@ async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&st
         .arg(format!("--payload-bytes={}", options.payload_bytes))
         .arg("--dir")
         .arg(&options.dir)
-        .args(options.pipeline.then_some("--together"))
+        .args(options.pipeline.then_some("--pipeline"))
         .args(&options.with)
         .args(more);
     let text = output(&mut bench).await?;

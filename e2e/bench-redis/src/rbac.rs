@@ -16,7 +16,7 @@ pub async fn compare(binary: &Path, options: &Options) -> Result<()> {
         let (mut open, mut authorized) = (Vec::new(), Vec::new());
         for _ in 0..RUNS / 2 {
             open.push(taskstore(binary, options, *clients, &[]).await?);
-            authorized.push(taskstore(binary, options, *clients, &["--rules"]).await?);
+            authorized.push(taskstore(binary, options, *clients, &["--rbac"]).await?);
         }
         let of = |runs: &[Run]| {
             [

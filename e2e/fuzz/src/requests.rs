@@ -77,8 +77,8 @@ impl Backend for Forwarder {
         Box::pin(err(Error::OutcomeUnknown { reason }))
     }
 
-    fn feature_level(&self) -> Result<Level, Error> {
-        Ok(Level::LATEST)
+    fn check_ready(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -95,6 +95,10 @@ impl Backend for Forwarder {
 
     fn check_leader(&self, _: &Request) -> Result<(), Error> {
         Ok(())
+    }
+
+    fn feature_level(&self) -> Level {
+        Level::LATEST
     }
 
     fn facts(&self) -> Facts {

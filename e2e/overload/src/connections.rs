@@ -43,7 +43,7 @@ async fn connect(tenant: &Tenant, protocol: &str) -> io::Result<Stream> {
 
 /// Returns the request line and the headers that every request has.
 fn head(tenant: &Tenant, method: &str, path: &str) -> String {
-    let mut head = format!("{method} {path} HTTP/1.1\r\nhost: x\r\n");
+    let mut head = format!("{method} {path} HTTP/1.1\r\nhost: x\r\nuser-agent: overload\r\n");
     head.extend(tenant.bearer().map(|it| format!("authorization: {it}\r\n")));
     head
 }

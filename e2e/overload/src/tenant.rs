@@ -288,11 +288,11 @@ impl Tenant {
         self.ledger.borrow_mut().rejection = None;
     }
 
-    pub async fn claim(&self, queue: &str, tasks_max: u32) -> Vec<v1::Lease> {
+    pub async fn claim(&self, queue: &str, max_tasks: u32) -> Vec<v1::Lease> {
         let request = v1::ClaimRequest {
             namespace: self.namespace.clone(),
             queues: vec![queue.into()],
-            tasks_max,
+            max_tasks,
             wait_ms: 200,
             lease_ms: HOUR_MS,
             claim_id: format!("{:064}", new_id()),

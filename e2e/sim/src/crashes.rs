@@ -130,7 +130,7 @@ async fn complete_some(client: &TaskStoreClient) -> Result<(), CallError> {
     let claim = v1::ClaimRequest {
         namespace: NAMESPACES[0].into(),
         queues: vec![QUEUE.into()],
-        tasks_max: CREATES_PER_SECOND as u32 + 1,
+        max_tasks: CREATES_PER_SECOND as u32 + 1,
         ..Default::default()
     };
     for claimed in client.claim(claim).await?.tasks {

@@ -96,7 +96,7 @@ impl Testbed {
         let request = v1::ClaimRequest {
             namespace: NAMESPACES[0].into(),
             queues: vec![QUEUE.into()],
-            tasks_max: 1,
+            max_tasks: 1,
             wait_ms: pick(&[0, 30_000]),
             lease_ms: 120_000,
             ..Default::default()

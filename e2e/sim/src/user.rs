@@ -77,6 +77,8 @@ impl Plan {
             "replicas": pick(&[1, 3, 3, 5]),
             "replacement": {"after": pick(&["10s", "1m"]), "maxPerHour": 10},
             "backup": backup,
+            // Clients follow a store across sites and recreations, which would each need a copy of the token.
+            "defaultAccess": "Open",
         });
         if hardware.growth.is_some() {
             // The first budget is 25 KiB. Volumes grow when a fault fills them.

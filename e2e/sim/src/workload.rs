@@ -126,11 +126,11 @@ impl Client {
     /// No task may be dead-lettered, so that every one ends up completed.
     async fn configure_queues(&self) -> Result<(), CallError> {
         for queue in QUEUES {
-            let rules = Some(v1::QueueRules {
-                attempts_max: 1_000,
-                crashes_max: 1_000,
-                retry_ms_first: 100,
-                retry_ms_max: 1_000,
+            let rules = Some(v1::QueueSettings {
+                max_attempts: 1_000,
+                max_lease_expirations: 1_000,
+                backoff_initial_ms: 100,
+                backoff_max_ms: 1_000,
                 ordered: queue == "fifo",
                 ..Default::default()
             });
@@ -138,7 +138,7 @@ impl Client {
             let request = v1::SetQueueRequest {
                 namespace,
                 queue,
-                rules,
+                settings: rules,
             };
             self.client.call(request).await?;
         }
@@ -217,7 +217,7 @@ impl Client {
             let request = v1::ClaimRequest {
                 namespace: self.namespace.into(),
                 queues: QUEUES.map(String::from).into(),
-                tasks_max: fastrand::u32(1..=4),
+                max_tasks: fastrand::u32(1..=4),
                 wait_ms: pick(&[0, 1_000, 5_000, 60_000]),
                 lease_ms: lease.as_millis() as u64,
                 claim_id: format!("{:x}", fastrand::u128(..)),

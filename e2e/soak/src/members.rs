@@ -64,14 +64,7 @@ impl Cluster {
         for slot in SLOTS {
             self.add(slot)?;
         }
-        self.local.bootstrap().await?;
-        // On a slow machine, a new store gives up on raising its own level.
-        let raise = async || {
-            let leader = self.local.leader().await?;
-            let level = self.local.status(leader).await?.feature_level_max;
-            self.local.raise_feature_level(leader, level).await
-        };
-        eventually("the feature level", raise).await
+        self.local.bootstrap().await
     }
 
     /// Starts a new member in this slot.

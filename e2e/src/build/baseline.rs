@@ -1,4 +1,4 @@
-//! The supported earlier releases: their files from the git history, and their binaries.
+//! The baseline, which is the last release: its files from the git history, and its binaries.
 
 use crate::build::cache::{self, Key};
 use crate::build::cargo::{NODE, OPERATOR, cargo, host_triple, workspace};
@@ -6,107 +6,76 @@ use crate::process::{output, program};
 use crate::progress::step;
 use crate::skips::Skipped;
 use anyhow::{Context, Result};
+use load::build::static_target;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
-pub struct Baseline {
-    pub commit: &'static str,
-    /// Names a binary to use instead. The test reads it too.
-    pub variable: &'static str,
+const COMMIT: &str = "cbfccb15af79f2b24ac7f1fd74926c5119ae28b3";
+/// Names a `taskstore` to use instead of building one. The upgrade tests read it too.
+pub const VARIABLE: &str = "TASKSTORE_BASELINE";
+const OPERATOR_VARIABLE: &str = "TASKSTORE_BASELINE_OPERATOR";
+
+pub fn is_given() -> bool {
+    std::env::var_os(VARIABLE).is_some()
 }
 
-/// The oldest version that a store can be upgraded from.
-pub const OLDEST: Baseline = Baseline {
-    commit: "98b985ff2db663fad1da22f6ef0a601b8b95ab4e",
-    variable: "TASKSTORE_EARLIER",
-};
-/// The last version at feature level 6. An upgrade from it can be reverted.
-pub const LEVEL_6: Baseline = Baseline {
-    commit: "5619874aac9a3399a35afd239b29a8649a097720",
-    variable: "TASKSTORE_LEVEL_6",
-};
-/// The last version at feature level 7, with an earlier openraft.
-pub const LEVEL_7: Baseline = Baseline {
-    commit: "96ce455081eadb00e4c5b45a5fff4191b6604eed",
-    variable: "TASKSTORE_LEVEL_7",
-};
-/// The last version with peer protocol 2, which sends whole snapshots.
-pub const LEVEL_8: Baseline = Baseline {
-    commit: "84ad05cdc49515f7a3a7fc42f6136057ccaeb0cd",
-    variable: "TASKSTORE_LEVEL_8",
-};
-/// The last version whose members report no recent state hashes.
-pub const LEVEL_9: Baseline = Baseline {
-    commit: "b3aae4e5dfba614e8711d3891448abee800e89f3",
-    variable: "TASKSTORE_LEVEL_9",
-};
-pub const ALL: [Baseline; 5] = [OLDEST, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9];
+/// Returns the absolute path of `taskstore`, and builds it on first use.
+pub async fn binary() -> Result<PathBuf> {
+    given_or_built(VARIABLE, "taskstore-node", NODE).await
+}
 
-impl Baseline {
-    pub fn is_given(&self) -> bool {
-        std::env::var_os(self.variable).is_some()
-    }
+pub async fn operator() -> Result<PathBuf> {
+    given_or_built(OPERATOR_VARIABLE, OPERATOR, OPERATOR).await
+}
 
-    /// Returns the absolute path of `taskstore`, and builds it on first use.
-    pub async fn binary(&self) -> Result<PathBuf> {
-        self.given_or_built(self.variable, "taskstore-node", NODE)
-            .await
-    }
+/// Returns the directory with the commit's files.
+pub async fn source() -> Result<PathBuf> {
+    cache::entry("baseline", "source", &key(), async |fresh| {
+        require_commit().await?;
+        let archive = fresh.join("source.tar");
+        output(git(&["archive", COMMIT, "--output"]).arg(&archive)).await?;
+        output(program("tar", ["-xf"]).arg(&archive).current_dir(&fresh)).await?;
+        Ok(fs::remove_file(archive)?)
+    })
+    .await
+}
 
-    pub async fn operator(&self) -> Result<PathBuf> {
-        let variable = format!("{}_OPERATOR", self.variable);
-        self.given_or_built(&variable, OPERATOR, OPERATOR).await
+async fn given_or_built(variable: &str, package: &str, name: &str) -> Result<PathBuf> {
+    if let Some(given) = std::env::var_os(variable) {
+        return fs::canonicalize(&given).with_context(|| format!("{variable} is {given:?}"));
     }
+    let dir = cache::entry("baseline", name, &key(), async |fresh| {
+        let title = format!("Build {name} of {COMMIT:.8} (once, a few minutes)");
+        step(&title, build(package, name, &fresh)).await
+    })
+    .await?;
+    Ok(dir.join(name))
+}
 
-    async fn given_or_built(&self, variable: &str, package: &str, name: &str) -> Result<PathBuf> {
-        if let Some(given) = std::env::var_os(variable) {
-            return fs::canonicalize(&given).with_context(|| format!("{variable} is {given:?}"));
-        }
-        // The cache evicts older entries of the same name, and a check needs all releases at once.
-        let entry = format!("{name}-{:.8}", self.commit);
-        let key = Key::default().text(self.commit);
-        let dir = cache::entry("baseline", &entry, &key, async |fresh| {
-            let title = format!("Build {name} of {:.8} (once, a few minutes)", self.commit);
-            step(&title, self.build(package, name, &fresh)).await
-        })
-        .await?;
-        Ok(dir.join(name))
-    }
+/// Leaves only the binary in `dir`. It is static, so that it can go into an image.
+async fn build(package: &str, name: &str, dir: &Path) -> Result<()> {
+    let (target_dir, host) = (dir.join("target"), host_triple().await?);
+    let mut build = cargo(&["build", "--locked", "--package", package, "--bin", name]);
+    build
+        .args(static_target(&host))
+        .args(["--config=profile.dev.strip='symbols'", "--target-dir"])
+        .arg(&target_dir)
+        .env("CARGO_INCREMENTAL", "0");
+    output(build.current_dir(source().await?)).await?;
+    let built = target_dir.join(host).join("debug");
+    fs::rename(built.join(name), dir.join(name))?;
+    Ok(fs::remove_dir_all(target_dir)?)
+}
 
-    /// Returns the directory with the commit's files.
-    pub async fn source(&self) -> Result<PathBuf> {
-        let name = format!("{:.8}", self.commit);
-        cache::entry("source", &name, &Key::default(), async |fresh| {
-            self.require_commit().await?;
-            let archive = fresh.join("source.tar");
-            output(git(&["archive", self.commit, "--output"]).arg(&archive)).await?;
-            output(program("tar", ["-xf"]).arg(&archive).current_dir(&fresh)).await?;
-            Ok(fs::remove_file(archive)?)
-        })
-        .await
-    }
+async fn require_commit() -> Result<()> {
+    let found = output(&mut git(&["cat-file", "-e", COMMIT])).await;
+    let why = "it needs the last release: use a full git clone, or run `git fetch --unshallow`";
+    Ok(found.map(drop).map_err(|_| Skipped(why))?)
+}
 
-    async fn require_commit(&self) -> Result<()> {
-        let found = output(&mut git(&["cat-file", "-e", self.commit])).await;
-        let why = "it needs earlier commits: use a full git clone, or run `git fetch --unshallow`";
-        Ok(found.map(drop).map_err(|_| Skipped(why))?)
-    }
-
-    /// Leaves only the binary in `dir`. It is static, so that it can go into an image.
-    async fn build(&self, package: &str, name: &str, dir: &Path) -> Result<()> {
-        let target = dir.join("target");
-        let mut build = cargo(&["build", "--profile=quick", "--locked", "--target-dir"]);
-        build
-            .arg(&target)
-            .arg("--target=host-tuple")
-            .arg("--config=build.rustflags=['-Ctarget-feature=+crt-static']")
-            .args(["--package", package, "--bin", name]);
-        output(build.current_dir(self.source().await?)).await?;
-        let built = target.join(host_triple().await?).join("quick");
-        fs::rename(built.join(name), dir.join(name))?;
-        Ok(fs::remove_dir_all(target)?)
-    }
+fn key() -> Key {
+    Key::default().text(COMMIT)
 }
 
 fn git(arguments: &[&str]) -> Command {

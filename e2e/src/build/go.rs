@@ -1,8 +1,12 @@
 //! Runs the Go compiler.
 
+use crate::build::cargo::workspace;
+use crate::host;
 use crate::process::{find, output, program};
 use anyhow::{Result, bail};
 
+/// The Go client.
+pub const MODULE: &str = "node/clients/go";
 /// Without inlining and debug info, Go compiles a third faster.
 pub const FAST_BUILD_FLAGS: &str = "-gcflags=all=-l -dwarf=false";
 
@@ -19,4 +23,16 @@ pub async fn go_version() -> Result<String> {
         bail!("the Go compiler (1.27 or newer) is missing: see https://go.dev/dl");
     }
     output(&mut go(["env", "GOVERSION"])).await
+}
+
+/// Returns a `go` command in the module. The race detector needs a C compiler.
+pub async fn with_race_detector<const N: usize>(
+    arguments: [&str; N],
+) -> Result<tokio::process::Command> {
+    go_version().await?;
+    host::ensure_packages(&[("gcc", "gcc")]).await?;
+    let mut go = go(arguments);
+    go.env("CGO_ENABLED", "1")
+        .current_dir(workspace().join(MODULE));
+    Ok(go)
 }

@@ -6,6 +6,7 @@ pub mod cache;
 pub mod cargo;
 pub mod conda;
 pub mod cross;
+pub mod drivers;
 pub mod ecosystem;
 pub mod go;
 pub mod kubernetes;

@@ -44,25 +44,6 @@ pub async fn cargo_subcommand(name: &str, version: &str) -> Result<PathBuf> {
     Ok(dir.join(name))
 }
 
-/// Compiled without optimisation, because it runs for less time than that would take. conda-forge does not have it.
-pub async fn semver_checks() -> Result<PathBuf> {
-    let (name, version) = ("cargo-semver-checks", "0.51.0");
-    let dir = cache::entry(
-        "cargo",
-        name,
-        &Key::default().text(version),
-        async |fresh| {
-            let mut install =
-                cargo(&["install", "--locked", "--debug", name, "--version", version]);
-            install.args(["--config=profile.dev.debug=false", "--root"]);
-            let title = format!("Build {name} {version} (once, about 10 minutes)");
-            step(&title, output(install.arg(&fresh))).await.map(drop)
-        },
-    )
-    .await?;
-    Ok(dir.join("bin").join(name))
-}
-
 /// The S3 server.
 pub async fn versitygw() -> Result<PathBuf> {
     let package = "github.com/versity/versitygw/cmd/versitygw";
@@ -223,43 +204,6 @@ pub async fn buf() -> Result<PathBuf> {
     Ok(packages("buf", &["@bufbuild/buf@1.76.0"])
         .await?
         .join(".bin/buf"))
-}
-
-pub async fn apidiff() -> Result<PathBuf> {
-    let version = "v0.0.0-20261211212107-2c960c75c82f";
-    installed(
-        "apidiff",
-        "golang.org/x/exp/cmd/apidiff",
-        version,
-        "half a minute",
-    )
-    .await
-}
-
-pub async fn oasdiff() -> Result<PathBuf> {
-    installed(
-        "oasdiff",
-        "github.com/oasdiff/oasdiff",
-        "v1.46.0",
-        "a minute",
-    )
-    .await
-}
-
-/// Returns the directory from which Python imports griffe.
-pub async fn griffe() -> Result<PathBuf> {
-    const GRIFFE: &str = "griffe==2.5.0";
-    host::ensure_packages(&[("python3", "python3"), ("python3-pip", "pip")]).await?;
-    cache::entry(
-        "python",
-        "griffe",
-        &Key::default().text(GRIFFE),
-        async |fresh| {
-            let mut pip = program("pip", ["install", "-q", GRIFFE, "--target"]);
-            output(pip.arg(fresh)).await.map(drop)
-        },
-    )
-    .await
 }
 
 /// Installs npm packages, and returns their `node_modules` directory.

@@ -29,9 +29,14 @@ pub async fn archive() -> Result<PathBuf> {
 
 /// Returns a directory with the package's sources, its tools, its compiled code and its archive.
 pub async fn built() -> Result<PathBuf> {
-    let tools = tools().await?;
-    let root = workspace().join(PACKAGE);
-    let mut files = vec![(PathBuf::from("LICENSE"), workspace().join("LICENSE"))];
+    built_from(workspace()).await
+}
+
+/// Like [`built`], for the package of another checkout.
+pub async fn built_from(checkout: &Path) -> Result<PathBuf> {
+    let root = checkout.join(PACKAGE);
+    let tools = tools(&root).await?;
+    let mut files = vec![(PathBuf::from("LICENSE"), checkout.join("LICENSE"))];
     for file in sources(&root)? {
         files.push((file.strip_prefix(&root)?.to_owned(), file));
     }
@@ -70,10 +75,9 @@ fn sources(dir: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Installs the package's development dependencies, and returns their `node_modules` directory.
-pub async fn tools() -> Result<PathBuf> {
+async fn tools(root: &Path) -> Result<PathBuf> {
     const FILES: [&str; 2] = ["package.json", "package-lock.json"];
     host::ensure_packages(&[("nodejs", "node"), ("npm", "npm")]).await?;
-    let root = workspace().join(PACKAGE);
     let key = FILES
         .iter()
         .try_fold(Key::default(), |key, name| key.file(&root.join(name)))?;

@@ -101,17 +101,17 @@ pub fn checks() -> Vec<Check> {
             "go" [Docs] "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
             "conformance" [] "the four clients against real members and a fault proxy" => |coverage| conformance::check(Coverage::seed(coverage));
             "typescript" [Docs] "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
-            "compat-clients" [] "earlier clients and their tests against today's code" => |coverage| compat::check_clients(Coverage::seed(coverage).is_some());
+            "compat-clients" [] "the last release's clients work with this store or fail clearly; with --all, also the reverse" => |coverage| compat::check_clients(matches!(coverage, Coverage::All) || baseline::is_given());
             "work" [Docs] "`taskstore work` with PHP and Java apps, and behind nginx" => |_| work();
             "packages" [Docs] "a first task from the wheels and npm packages, without Rust, and the test fixtures" => |_| packages::check();
             "azure" [] "backups against the Azure Storage emulator" => |_| azure();
-            "upgrade" [Time] "rolling updates under load, from each supported version" => |_| upgrade();
+            "upgrade" [Time] "rolling updates under load, from the last release and back" => |_| upgrade();
             "porcupine" [Time] "Porcupine finds the histories of real members under faults linearizable" => |_| porcupine::check();
-            "manuals" [Time, Docs] "the examples of each supported version's manual still work" => |_| compat::check_manuals();
+            "manuals" [Time, Docs] "the examples of the last release's manual work, or the changelog has their upgrade step" => |_| compat::check_manual();
             "ipv6" [] "three members on the IPv6 loopback address" => |_| ipv6();
             "soak" [] "one minute of the soak test; with --all, planted failures too" => soak;
             "charts" [Docs] "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
-            "ui" [Docs] "the web UI in a real browser" => |_| ui::check();
+            "ui" [Docs] "the web UI in a real browser" => |coverage| ui::check(Coverage::seed(coverage));
             "sign-in" [Docs] "OIDC sign-in through oauth2-proxy in a real browser, and the Monitor permission" => |_| ui::sign_in();
             "keycloak" [Time, Docs] "OIDC sign-in with a real Keycloak" => |_| ui::keycloak();
             "operator" [] "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
@@ -119,14 +119,12 @@ pub fn checks() -> Vec<Check> {
         Background {
             "clippy" [Docs] "lints of all code" => |_| clippy();
             "workflow" [] "the GitHub workflows pass their lints and run every check" => |_| workflow();
-            "compat" [Docs] "the protocol, clients, CRDs, charts, flags and metrics keep what each supported version had" => |_| compat::check();
-            "semver" [Time] "the Rust crates keep what each supported version had" => |_| compat::check_crates();
+            "compat" [] "the protobuf wire format and the CRDs are compatible with the last release" => |_| compat::check();
             "sim" [] "deterministic simulation: a sample of seeds; with --all, until every milestone is reached" => |coverage| sim::search(Coverage::seed(coverage));
-            "optimized" [] "`taskstore` compiles as for `cargo install`" => |_| instructions::build();
         }
         Alone {
             "memory" [Root] "overload of members under a real memory limit" => |coverage| memory::check(Coverage::seed(coverage));
-            "instructions" [] "a request takes at most 3% more instructions than recorded, in a release build" => |_| instructions::check();
+            "instructions" [Time] "a request takes at most 3% more instructions than recorded, in a release build" => |_| instructions::check();
             "cgroup-v2" [Root, Time] "the local cluster and memory limits on cgroup v2, in a virtual machine" => |_| cgroup_v2::check();
             "macos" [Time] "the binaries type-check for macOS, and their portable code passes tests on Linux" => |_| platforms::macos();
             "arm64" [Time] "three arm64 members under QEMU, on data that x86-64 wrote" => |_| platforms::arm64();
@@ -231,10 +229,7 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     let mut test = nextest::ignored(Suite::Upgrade).await?;
-    for baseline in baseline::ALL {
-        test.env(baseline.variable, baseline.binary().await?);
-    }
-    succeeded(&mut test).await
+    succeeded(test.env(baseline::VARIABLE, baseline::binary().await?)).await
 }
 
 async fn ipv6() -> Result<()> {

@@ -1,12 +1,11 @@
 //! Checks the four clients with the conformance suite, after linting and type-checking the suite itself.
 
-use crate::build::cargo::{NODE, compile, example, workspace};
+use crate::build::cargo::{NODE, compile, workspace};
+use crate::build::drivers::{self, SUITE};
 use crate::build::python;
-use crate::checks::{go, typescript};
 use crate::process::output;
 use anyhow::Result;
 
-pub const SUITE: &str = "node/clients/conformance";
 /// The cases mostly wait, for leases and backoff.
 const CASES_AT_A_TIME: &str = "-n8";
 
@@ -23,19 +22,13 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     output(&mut run("mypy", &["--cache-dir=/dev/null"])).await?;
 
     let node = compile(&[NODE]).await?.join(NODE);
-    let rust = example("conformance_driver").await?;
-    let drivers = [
-        ("RUST", vec![rust.display().to_string()]),
-        ("TYPESCRIPT", typescript::driver().await?),
-        ("GO", go::driver().await?),
-    ];
     let options = ["-q", "-pno:cacheprovider", "--dist=worksteal"];
     let mut cases = run("pytest", &options);
     cases
         .arg(CASES_AT_A_TIME)
         .args(seed.map(|seed| format!("--sample={seed}")))
         .env("TASKSTORE", node);
-    for (client, words) in drivers {
+    for (client, words) in drivers::built().await? {
         cases.env(format!("TASKSTORE_DRIVER_{client}"), command_line(&words));
     }
     crate::checks::python::pytest(&mut cases).await

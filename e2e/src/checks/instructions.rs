@@ -1,22 +1,15 @@
 //! Fails when a request takes more instructions than it did. Small rises are invisible in timings, and add up.
 
-use crate::build::cargo::{NODE, cargo};
+use crate::build::cargo::cargo;
 use crate::process::{output, program, succeeded};
 use crate::skips::Skipped;
 use anyhow::{Context, Result, bail};
-use load::build::RELEASE_WITH_SYMBOLS;
 
 /// Per request of one client of `taskstore dev`. Lower it after a gain, and raise it only with a reason.
 const RECORDED: u64 = 110_000;
 const TOLERANCE_PERCENT: u64 = 3;
 /// Another compiler or architecture needs another figure.
 const RECORDED_WITH: (&str, &str) = ("rustc 1.100.", "x86_64");
-
-/// The build takes far longer than the count, and unlike the count it can share the machine.
-pub async fn build() -> Result<()> {
-    let mut build = cargo(&["build", "--bin", NODE]);
-    succeeded(build.args(RELEASE_WITH_SYMBOLS)).await
-}
 
 pub async fn check() -> Result<()> {
     let (compiler, architecture) = RECORDED_WITH;

@@ -1,6 +1,5 @@
 //! The overload test: three members under a real memory limit and volume size.
 
-use crate::build::baseline;
 use crate::build::cargo::cargo;
 use crate::checks::nextest;
 use crate::host::ensure_packages;
@@ -14,8 +13,8 @@ use std::path::{Path, PathBuf};
 const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
 const CARGO_TEST: &[&str] = &["test", "--workspace", "--test", "members"];
 const SAMPLE_TESTS: usize = 1;
-/// Parts of the names that no sample has: these take over a minute, need another build, or run without a limit.
-const NOT_SAMPLED: &[&str] = &["with_faults", "upgrade::", "quotas::"];
+/// Parts of the names that no sample has: these take over a minute or run without a limit.
+const NOT_SAMPLED: &[&str] = &["with_faults", "overfull::", "quotas::"];
 
 /// Runs the sample of tests that `seed` chooses, or all of them without one.
 pub async fn check(seed: Option<String>) -> Result<()> {
@@ -29,13 +28,9 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     let mut test = nextest::ignored(nextest::Suite::Memory).await?;
     // Each test needs up to 1.5 GiB of memory and 8 GiB of disk.
     test.args(["--test-threads=1", "--success-output=final"]);
-    match seed {
-        Some(seed) => test.args(sample(&seed).await?),
-        None => {
-            let earlier = baseline::LEVEL_6.binary().await?;
-            test.env(baseline::LEVEL_6.variable, earlier)
-        }
-    };
+    if let Some(seed) = seed {
+        test.args(sample(&seed).await?);
+    }
     succeeded(&mut test).await
 }
 

@@ -57,10 +57,10 @@ suites! {
     Azure => "binary(members) & test(/^azure::/)",
     Charts => "binary(model) & test(/^gitops::/)",
     Ipv6 => "binary(members) & test(/^ipv6::/)",
-    Memory => "binary(members) & test(/^memory::/) & not test(/^memory::quotas::/)",
+    Memory => "binary(members) & test(/^memory::/) & not test(/^memory::(overfull|quotas)::/)",
     Outbox => "binary(postgres)",
     Soak => "binary(planted)",
-    Upgrade => "binary(members) & test(/^upgrade::|::before_upgrade::/)",
+    Upgrade => "binary(members) & test(/^upgrade::/)",
     Work => "binary(work) & test(/^(apps|nginx)::/)",
 }
 

@@ -37,7 +37,7 @@ pub async fn check() -> Result<()> {
     fs::write(project.join("package.json"), "{}")?;
     let client = workspace().join("node/clients/go");
     let module = format!(
-        "module mail\ngo 1.24\nrequire taskstore.dev/go v0.0.0\nreplace taskstore.dev/go => {client:?}\n"
+        "module mail\ngo 1.27\nrequire taskstore.dev/go v0.0.0\nreplace taskstore.dev/go => {client:?}\n"
     );
     fs::write(project.join("go.mod"), module)?;
 

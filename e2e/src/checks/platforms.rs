@@ -12,7 +12,7 @@ use anyhow::{Result, bail};
 const ARM64_TARGET: &str = "aarch64-unknown-linux-gnu";
 /// The tests that run `taskstore dev` and the CLI. Two of `taskstore lock` need a subreaper, which macOS lacks.
 const DEV_TESTS: &str = "test(/^(command_line|data_directories|lock_command|task_command)::/) \
-                         - test(/survives_sigterm|whose_guard_is_killed|arm64|before_upgrade/)";
+                         - test(/survives_sigterm|whose_guard_is_killed|arm64/)";
 const NEEDS_THREAD_PRIORITY: &str = "only_the_background_thread_has_a_lower_priority";
 
 /// Linking would need Apple's SDK.

@@ -83,10 +83,7 @@ fn skipped(report: &str) -> impl Iterator<Item = (&str, &str)> {
 /// Runs the examples of the Python docs in `root`, each page in a temporary directory.
 pub async fn docs(root: &Path, tools: &Tools, built: PathBuf) -> Result<()> {
     for page in PAGES.map(|page| root.join(page)) {
-        // An earlier release has fewer pages.
-        if root == workspace() || page.exists() {
-            run_page(&page, tools, built.clone()).await?;
-        }
+        run_page(&page, tools, built.clone()).await?;
     }
     Ok(())
 }

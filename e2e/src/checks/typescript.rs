@@ -11,8 +11,8 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 const PAGE: &str = "docs/typescript.md";
-/// Follows the docs script, because `tsx` runs the examples without checking their types.
-const TYPE_CHECK: &str = "tsc --noEmit --strict --lib es2023 --module nodenext --types node \
+/// Follows the docs script, because Node.js runs the examples without checking their types.
+const TYPE_CHECK: &str = "tsc --noEmit --strict --lib es2025 --module nodenext --types node \
                           --allowImportingTsExtensions --skipDefaultLibCheck *.ts\n";
 
 pub async fn check() -> Result<()> {
@@ -27,12 +27,6 @@ pub async fn check() -> Result<()> {
         docs(workspace(), &package, &binaries)
     )?;
     Ok(())
-}
-
-/// Builds the conformance driver, and returns its command line.
-pub async fn driver() -> Result<Vec<String>> {
-    let driver = built().await?.join("dist/conformance/driver.js");
-    Ok(vec!["node".to_owned(), driver.display().to_string()])
 }
 
 /// Runs and type-checks the examples of the docs in `root`, in a new project that installs the archive.

@@ -11,9 +11,12 @@ use tokio::process::Command;
 const SOURCES: &str = "node/server/src/ui";
 const SCREENSHOT: &str = "docs/images/web-ui.png";
 
-pub async fn check() -> Result<()> {
+/// With a seed, only a sample of the buttons that write is rehearsed.
+pub async fn check(seed: Option<String>) -> Result<()> {
     let mut test = node(&["--test"]).await?;
-    test.arg(harness().join("ui/ui.test.js"));
+    test.envs(seed.map(|seed| ("SAMPLE", seed)));
+    let files = ["ui", "writes", "cluster"];
+    test.args(files.map(|name| harness().join(format!("ui/{name}.test.js"))));
     let built = tempfile::tempdir()?;
     let worker = built.path().join("worker");
     let mut build = go::go([

@@ -40,7 +40,7 @@ impl Selection {
         if self.no_cluster && check.needs.contains(&Needs::Root) {
             return Some(Skipped("it needs root"));
         }
-        let is_prebuilt = check.name == "upgrade" && baseline::ALL.iter().all(|it| it.is_given());
+        let is_prebuilt = check.name == "upgrade" && baseline::is_given();
         let is_wanted = self.all || !self.checks.is_empty() || is_prebuilt;
         (check.needs.contains(&Needs::Time) && !is_wanted)
             .then_some(Skipped("it runs with --all or by name"))
@@ -123,13 +123,7 @@ struct Finished {
     outcome: Outcome,
 }
 
-/// Parses the name of a check, or its alias.
-fn check_name(given: &str) -> Result<String> {
-    let name = match given {
-        "stories" => "e2e",
-        "page" => "ui",
-        name => name,
-    };
+fn check_name(name: &str) -> Result<String> {
     if !checks().iter().any(|check| check.name == name) {
         bail!("unknown check; see --list");
     }

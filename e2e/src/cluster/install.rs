@@ -12,7 +12,7 @@ use tokio::time::timeout;
 pub use crate::release::manifest::{NAMESPACE, RELEASE};
 
 pub const DEPLOYMENT: &str = "taskstore-operator";
-/// Lets Helm adopt objects from `kubectl apply` or an earlier release.
+/// Lets Helm adopt objects from `kubectl apply` or another Helm release.
 const TAKE_OVER: &str = "--take-ownership";
 const WAIT: &str = "--timeout=180s";
 /// Timeout of the body in `with_values`. It must expire before the test's own, or the values would not be restored.

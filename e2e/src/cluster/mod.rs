@@ -3,6 +3,7 @@
 
 pub mod audit;
 pub mod bucket;
+mod credentials;
 pub mod install;
 pub mod local;
 pub mod metrics;
@@ -13,6 +14,8 @@ use crate::build::{kubernetes, tools};
 use crate::process::{feed, find, output, program};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use tempfile::TempDir;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -27,6 +30,8 @@ pub struct Cluster {
     pub kind: Kind,
     pub kubeconfig: PathBuf,
     kubectl: PathBuf,
+    /// Has a copy of each store's token, for clients that outlive the handle to their store.
+    tokens: Arc<OnceLock<TempDir>>,
 }
 
 impl Cluster {
@@ -50,6 +55,7 @@ impl Cluster {
             kind: Kind::External,
             kubeconfig,
             kubectl,
+            tokens: Arc::default(),
         })
     }
 
@@ -58,6 +64,7 @@ impl Cluster {
             kind: Kind::Local(startup),
             kubeconfig: local::layout::kubeconfig(),
             kubectl: local::layout::state().join("bin/kubectl"),
+            tokens: Arc::default(),
         }
     }
 

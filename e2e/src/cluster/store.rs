@@ -34,6 +34,7 @@ pub struct Store {
     /// Simulates the CA file mounted in a pod. Without it a client keeps the CA that it was created with.
     pub ca_file: Option<PathBuf>,
     pub identity: Option<Identity>,
+    /// Replaces the default token.
     pub token_file: Option<PathBuf>,
     forward: Arc<OnceCell<PortForward>>,
 }
@@ -206,11 +207,7 @@ impl Store {
     }
 
     pub async fn client(&self) -> Result<TaskStoreClient> {
-        let client = TaskStoreClient::connect(&self.endpoints().await?)?;
-        Ok(match &self.token_file {
-            Some(file) => client.with_token_file(file),
-            None => client,
-        })
+        self.client_at(&self.endpoints().await?).await
     }
 
     /// Returns one address for each member, which leads to that member alone.
@@ -228,12 +225,13 @@ impl Store {
     /// Returns one client for each member, so that no member can respond for another.
     pub async fn client_of_each(&self, ca: &Pem) -> Result<Vec<TaskStoreClient>> {
         let addresses = self.address_of_each().await?;
+        let token = self.current_token_file().await?;
         let client = |address| {
             let endpoints = Endpoints {
                 addresses: vec![address],
                 trust: self.trust(ca.clone()),
             };
-            Ok(TaskStoreClient::connect(&endpoints)?)
+            Ok(TaskStoreClient::connect(&endpoints)?.with_token_file(&token))
         };
         addresses.into_iter().map(client).collect()
     }

@@ -134,7 +134,7 @@ impl Report {
         let leases_lost = self.ledger.seen().leases_lost;
         row(
             "leases expired, results rejected",
-            format!("{}, {leases_lost}", self.results.abandonments),
+            format!("{}, {leases_lost}", self.results.lease_expirations),
         );
         row("totals of the results", show(&self.results.totals));
         row("expected totals", show(&self.expected));

@@ -79,7 +79,7 @@ pub struct Results {
     /// Tasks with a result.
     pub completed: u64,
     pub totals: Totals,
-    pub abandonments: u64,
+    pub lease_expirations: u64,
     pub stats: v1::QueueStatsResponse,
 }
 
@@ -100,7 +100,7 @@ pub async fn results(queue: &Queue) -> Result<Results> {
             .with_context(|| format!("the result of task {number}"))?;
         results.totals.add(number, &finding);
         results.completed += 1;
-        results.abandonments += u64::from(task.abandonments);
+        results.lease_expirations += u64::from(task.lease_expirations);
     }
     Ok(results)
 }

@@ -106,13 +106,6 @@ tests:
       - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0x180}
       - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0x180}
       - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 1x180}
-      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="available"}', values: 2000000x180}
-      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="completed"}', values: 1800000x180}
-      - {series: 'taskstore_payload_bytes{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 1000000x180}
-      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 1000000x180}
-      - {series: 'taskstore_record_bytes{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 200000000x180}
-      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="shared",pod="shared-1"}', values: 1000x180}
-      - {series: 'taskstore_record_bytes{namespace="shop",taskstore_dev_cluster="shared",pod="shared-1"}', values: 260000000x180}
       - {series: 'taskstore_raft_last_log_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
       - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
       - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0+500x180}
@@ -125,8 +118,6 @@ tests:
           - {labels: '{alertname="TaskStoreTasksFail", taskstore_dev_cluster="demo", queue="broken"}', value: 1}
           - {labels: '{alertname="TaskStoreDiskNearlyFull", taskstore_dev_cluster="demo", pod="demo-1"}', value: 1}
           - {labels: '{alertname="TaskStoreDiskStalled", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
-          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="demo"}', value: 1}
-          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="shared"}', value: 1}
           - {labels: '{alertname="TaskStoreMemberBehind", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
     alert_rule_test:
       - alertname: TaskStoreTaskWaitsTooLong
@@ -138,7 +129,7 @@ tests:
               description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
               runbook_url: https://docs.example.com/taskstore/docs/runbooks.md#taskstoretaskwaitstoolong
 
-  - name: memory alerts need a full leader, or a budget
+  - name: the memory alert needs a full leader
     interval: 1m
     input_series:
       - {series: taskstore_operator_leads, values: 1x10}
@@ -148,20 +139,13 @@ tests:
       # Only a follower is full.
       - {series: 'taskstore_memory_full{namespace="shop",taskstore_dev_cluster="near",pod="near-2"}', values: 1x10}
       - {series: 'taskstore_raft_leads{namespace="shop",taskstore_dev_cluster="near",pod="near-2"}', values: 0x10}
-      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="near",pod="near-1"}', values: 81x10}
-      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="near",pod="near-1"}', values: 100x10}
-      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="roomy",pod="roomy-1"}', values: 80x10}
-      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="roomy",pod="roomy-1"}', values: 100x10}
-      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="unlimited",pod="unlimited-1"}', values: 81x10}
-      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="unlimited",pod="unlimited-1"}', values: 0x10}
     promql_expr_test:
       - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="TaskStoreMemoryFull", taskstore_dev_cluster="full"}', value: 1}
-          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="near"}', value: 1}
 
-  - name: with budgets, the NearlyFull alerts compare each namespace with its limits
+  - name: the NearlyFull alerts compare each namespace with its limits
     interval: 1m
     input_series:
       - {series: taskstore_operator_leads, values: 1x10}
@@ -176,24 +160,15 @@ tests:
       # Both the old and the new leader report it.
       - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="video",resource="memory"}', values: 80x10}
       - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="video",resource="memory"}', values: 100x10}
-      # History fills the budget, and the fixed limits no longer apply.
-      - {series: 'taskstore_storage_budget_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 1000x10}
+      # History fills the budget.
       - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 100x10}
       - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 100x10}
-      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="available"}', values: 9000000x10}
-      # A new image, but still below feature level 7.
-      - {series: 'taskstore_storage_budget_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 0x10}
-      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 90x10}
-      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 100x10}
-      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 1900000x10}
     promql_expr_test:
       - expr: count by (alertname, taskstore_dev_cluster, queue_namespace) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="demo", queue_namespace="mail"}', value: 1}
           - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="demo", queue_namespace="video"}', value: 1}
-          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="old"}', value: 1}
-          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="old"}', value: 1}
     alert_rule_test:
       - alertname: TaskStoreMemoryNearlyFull
         eval_time: 9m
@@ -201,13 +176,8 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: demo, queue_namespace: mail}
             exp_annotations:
               summary: TaskStore cluster shop/demo is at 81% of the memory limit of namespace mail.
-              description: &remedy At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
-              runbook_url: &runbook https://docs.example.com/taskstore/docs/runbooks.md#taskstorememorynearlyfull
-          - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: old}
-            exp_annotations:
-              summary: TaskStore cluster shop/old is at 90% of its memory budget.
-              description: *remedy
-              runbook_url: *runbook
+              description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
+              runbook_url: https://docs.example.com/taskstore/docs/runbooks.md#taskstorememorynearlyfull
 
   - name: an eviction alerts for 15 minutes, and a restart does not
     interval: 1m

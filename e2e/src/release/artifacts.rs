@@ -54,14 +54,14 @@ pub struct Artifacts {
     /// Sign the images, the charts and `SHA256SUMS` with keyless cosign
     #[arg(long, requires = "push")]
     pub sign: bool,
-    /// Output directory. It must be empty or hold an earlier release, which is replaced [default: target/artifacts]
+    /// Output directory. It must be empty or hold a previous output, which is replaced [default: target/artifacts]
     #[arg(long)]
     pub into: Option<PathBuf>,
     /// Release tag. It must match the crate version
     #[arg(long)]
     pub tag: Option<String>,
     /// Build only for this machine's architecture
-    #[arg(long, alias = "only-here")]
+    #[arg(long)]
     pub native_only: bool,
     /// Directory with `taskstore` and `kubectl-taskstore` from a Mac with Apple silicon, to include them
     #[arg(long, value_name = "DIR")]
@@ -110,7 +110,7 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
             let is_release = dir.join("install.yaml").exists() && dir.join(CHECKSUMS).exists();
             ensure!(
                 is_empty || is_release,
-                "--into {} is neither empty nor an earlier release",
+                "--into {} is neither empty nor the output of a previous run",
                 dir.display()
             );
             dir.clone()

@@ -42,6 +42,8 @@ pub fn all() -> Vec<TestCase> {
         Product AnyCluster "hibernate-and-wake" => lifecycle::hibernation::hibernate_and_wake;
         Product AnyCluster "leader-fenced" => failover::fence::leader_fenced;
         Product AnyCluster "rbac" => security::rbac::service_accounts;
+        Product AnyCluster "plugin-connects" => security::mounted_secret::through_the_plugin;
+        Product AnyCluster "foreign-credentials" => security::default_access::foreign_secret;
         Product AnyCluster "external-clients" => lifecycle::service::external_clients;
         Product AnyCluster "delete-and-create" => lifecycle::recreate::delete_and_create;
         Product AnyCluster "recover-from-claims" => recovery::from_claims::rebound_volumes;
@@ -59,7 +61,11 @@ pub fn all() -> Vec<TestCase> {
 
         Product LocalCluster "standby-switchover-and-failover" => backup::standby::switchover_and_failover;
         Product LocalCluster "upgrade-held-and-reverted" => backup::standby::held_upgrade;
+        Product LocalCluster "closed-by-default" => security::default_access::created;
+        Product LocalCluster "restored-and-adopted-closed" => security::default_access::restored_and_adopted;
         Product LocalCluster "restored-then-synced" => backup::gitops::restored_then_synced;
+        Product LocalCluster "recreated-store-waits" => backup::defaults::recreated_store_waits;
+        Product LocalCluster "restore-keeps-encryption" => backup::defaults::restore_keeps_encryption;
         Product LocalCluster "lost-again-at-once" => backup::gitops::lost_again_at_once;
         Product LocalCluster "docs-gitops" => docs::gitops;
         Product LocalCluster "docs-standby" => docs::standby;
@@ -135,7 +141,7 @@ pub fn all() -> Vec<TestCase> {
         Product Endurance "autoscaling" => backup::autoscaling::grows_recovers_and_shrinks;
         Product Endurance "upgrade-raises-no-divergence" => recovery::divergence::none_in_an_upgrade;
         Product Endurance "operator-upgrade-moves-no-member" => operator::upgrade::moves_no_member;
-        Product Endurance "app-pods-operator-rolled-back" => lifecycle::app_pods::operator_rolled_back;
+        Product Endurance "clients-need-only-the-secret" => security::mounted_secret::in_each_client;
         Product Endurance "assigned-user-ids" => security::assigned_ids::operator_and_store;
 
         Product QuietCluster "idle-api-load" => operator::idle::api_load;

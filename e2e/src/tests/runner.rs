@@ -31,7 +31,7 @@ pub struct Selection {
     pub names: Vec<String>,
     /// Run what `cargo verify` runs: the core tests and a rotating sample of the others. The seed chooses among
     /// tests that never ran on this machine
-    #[arg(long, alias = "slice", value_name = "SEED", conflicts_with = "names")]
+    #[arg(long, value_name = "SEED", conflicts_with = "names")]
     pub sample: Option<String>,
     /// Number of times to run each test
     #[arg(long, default_value_t = 1)]

@@ -81,7 +81,7 @@ pub fn record_run(name: &str) -> Result<()> {
 }
 
 fn history_file() -> Result<PathBuf> {
-    Ok(cache::root()?.join("stories-played"))
+    Ok(cache::root()?.join("e2e-history"))
 }
 
 #[cfg(test)]

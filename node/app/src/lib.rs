@@ -3,7 +3,7 @@
 //! ```text
 //! health, admin and client ports open (not ready)
 //!   ─▶ volume: blank? wait for format ─▶ startup checks ─▶ load state ─▶ Raft ─▶ peer port
-//!   ─▶ caught up (a new store also sets its feature level) ─▶ ready ─▶ …
+//!   ─▶ caught up ─▶ the store has its feature level and budgets ─▶ ready ─▶ …
 //! SIGTERM ─▶ not ready, start to ship the log ─▶ transfer leadership ─▶ keep serving during the shutdown delay
 //!   ─▶ drain in-flight requests ─▶ ship the rest of the log ─▶ close it
 //! ```
@@ -45,7 +45,7 @@ use self::ports::Ports;
 use member::config::Config;
 use member::replication::{Replication, SILENT_FOR};
 use member::running::Running;
-use member::{Member, Phase, takeover};
+use member::{Member, Phase, level, takeover};
 use raft::consensus::Role;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
@@ -84,7 +84,9 @@ async fn run_until_shutdown(config: Config, shutdown: Shutdown) -> anyhow::Resul
     let client_tls = client_tls.map(Arc::new);
     let member = Arc::new(Member::new(config, tls.clone()));
     let tokens_dir = member.config.tokens_dir.as_deref();
-    let authenticator = Arc::new(Authenticator::new(tokens_dir, member.unknown_key.clone()));
+    let authenticator = Authenticator::new(tokens_dir, member.unknown_key.clone());
+    let token_secret = member.config.token_secret.as_deref();
+    let authenticator = Arc::new(authenticator.with_token_secret(token_secret));
     let apply_monitor = ApplyMonitor::new(&member.config, &metrics);
     let serving = CancellationToken::new();
     let (peer_listener, mut ports) = Ports::open(
@@ -222,6 +224,9 @@ async fn run_lifecycle(
         peers,
         snapshots,
     });
+    if member.config.requires_rules {
+        service.gate().require_rules();
+    }
     member.set_running(running.clone());
     if !is_new_store {
         member.open(&running);
@@ -244,6 +249,7 @@ async fn run_lifecycle(
         apply_monitor.clone(),
         is_new_store,
     ));
+    let raise = tokio::spawn(level::raise_until_served(member.clone(), running.clone()));
     let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
@@ -277,6 +283,7 @@ async fn run_lifecycle(
         reason = consensus.ended() => fatal("Raft stopped", reason),
     }
     catch_up.abort();
+    raise.abort();
     fence.abort();
     lagging_leader.abort();
     stalled_leader.abort();
@@ -337,8 +344,8 @@ fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
     host::exit(74);
 }
 
-/// Marks the member ready once it has applied everything that was committed when it started. A new store admits clients
-/// only then, so that no request is rejected for its feature level.
+/// Marks the member ready once it has applied everything that was committed when it started, and the store is prepared.
+/// A new store admits clients only once it also has its initial settings.
 async fn catch_up(
     member: Arc<Member>,
     running: Arc<Running>,
@@ -355,12 +362,14 @@ async fn catch_up(
     member.health.enter(Phase::Recovering);
     if running.consensus.recovered().await {
         apply_monitor.end_replay();
+        member.wait_until_prepared(&running).await;
         if is_new_store {
-            running.wait_for_initial_level(&member.config).await;
-            if let Err(error) = running.wait_for_initial_access(&member).await {
-                tracing::error!(%error, "cannot set the access rules; exiting");
-                host::exit(1);
+            if member.config.standalone
+                && let Err(error) = running.raise_standalone_level(&member.config).await
+            {
+                fatal("cannot raise the feature level", error);
             }
+            running.wait_for_initial_access(&member).await;
             if let Some(quotas) = &member.config.standalone_quotas
                 && running
                     .state

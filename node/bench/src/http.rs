@@ -108,7 +108,7 @@ impl HttpQueue {
     /// Returns the claimed tasks, each with its lease token.
     pub async fn claim(&self, request: &v1::ClaimRequest) -> anyhow::Result<Vec<Value>> {
         let path = format!("queues/{}/tasks:claim", self.queue);
-        let claim = json!({"tasks_max": request.tasks_max, "wait_ms": request.wait_ms});
+        let claim = json!({"max_tasks": request.max_tasks, "wait_ms": request.wait_ms});
         match self.http.post(&path, &claim).await?.get_mut("tasks") {
             Some(Value::Array(tasks)) => Ok(std::mem::take(tasks)),
             _ => bail!("a claim without tasks"),

@@ -56,7 +56,7 @@ pub struct Options {
     #[arg(long, default_value_t = 100)]
     pub batch: usize,
     /// Scenarios to run.
-    #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
+    #[arg(long, value_delimiter = ',', value_enum,
           default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
     pub scenarios: Vec<Scenario>,
     /// Backlog size in the volume, depth, backup, standby and split scenarios.
@@ -76,10 +76,10 @@ pub struct Options {
     #[arg(long)]
     pub shared_client: bool,
     /// Pipeline each complete with the next claim, as workers do. gRPC only.
-    #[arg(long, alias = "together", conflicts_with = "protocols")]
+    #[arg(long, conflicts_with = "protocols")]
     pub pipeline: bool,
     /// Enable authorization. Clients authenticate with a ServiceAccount token.
-    #[arg(long, alias = "rules")]
+    #[arg(long)]
     pub rbac: bool,
     /// Print one JSON object per result instead of a table.
     #[arg(long)]

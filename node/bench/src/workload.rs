@@ -165,7 +165,7 @@ impl Client for BenchClient {
         }
         let created = begin.elapsed();
         let request = v1::ClaimRequest {
-            tasks_max: self.batch as u32,
+            max_tasks: self.batch as u32,
             wait_ms: CLAIM_WAIT_MS,
             ..Default::default()
         };

@@ -15,8 +15,7 @@ use super::connection::{ClientOptions, Session};
 use super::declared::print_changes;
 use server::apply::{Desired, Item, Object, Omitted};
 use server::json::values;
-use settings::file::{self, Entries, Queue, Schedule};
-use settings::rejection::in_file_terms;
+use settings::file::{self, Document, Entry};
 use settings::{Values, queue_settings};
 
 #[derive(Debug, Clone, Args)]
@@ -49,23 +48,32 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
 #[derive(Default)]
 struct Files {
     /// `None` if no document has this section.
-    queues: Option<BTreeMap<String, Queue>>,
-    schedules: Option<BTreeMap<String, Schedule>>,
-    /// All files, for the spelling of their keys.
-    text: String,
+    queues: Option<BTreeMap<String, Declared>>,
+    schedules: Option<BTreeMap<String, Declared>>,
 }
 
-impl Files {
-    /// Names the item, and the key as the files do.
+struct Declared {
+    file: PathBuf,
+    entry: Entry,
+}
+
+impl Declared {
+    /// Names the file and the line, and spells the key as the file does.
     fn explain(&self, item: &Item, error: anyhow::Error) -> anyhow::Error {
-        let error = match error.downcast::<CallError>() {
+        let Entry { line, given, .. } = &self.entry;
+        let (key_line, error) = match error.downcast::<CallError>() {
             Ok(mut rejection) => {
-                rejection.message = in_file_terms(&rejection.message, &self.text);
-                rejection.into()
+                let line = given.line_of(&rejection.message);
+                rejection.message = given.reword(&rejection.message);
+                (line, rejection.into())
             }
-            Err(invalid) => anyhow!(in_file_terms(&format!("{invalid:#}"), &self.text)),
+            Err(invalid) => {
+                let text = format!("{invalid:#}");
+                (given.line_of(&text), anyhow!(given.reword(&text)))
+            }
         };
-        error.context(item.to_string())
+        let (file, line) = (self.file.display(), key_line.unwrap_or(*line));
+        error.context(format!("{file}: line {line}: {item}"))
     }
 }
 
@@ -76,17 +84,17 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Files) -> anyhow::Re
         item.check(store).await.with_context(|| item.to_string())?;
     }
     let items = items(desired, args.replace);
-    for item in items.iter().filter(|_| !args.dry_run) {
+    for (item, declared) in items.iter().filter(|_| !args.dry_run) {
         item.check(store)
             .await
-            .map_err(|error| desired.explain(item, error))?;
+            .map_err(|error| declared.explain(item, error))?;
     }
-    for item in &items {
+    for (item, declared) in &items {
         let plan = match args.dry_run {
             true => item.check(store).await,
             false => item.apply(store).await,
         };
-        let plan = plan.map_err(|error| desired.explain(item, error))?;
+        let plan = plan.map_err(|error| declared.explain(item, error))?;
         print_changes(store, item, &plan);
         if let (Desired::Queue(given, Omitted::Kept), Object::Queue(queue)) =
             (&item.desired, &plan.object)
@@ -104,25 +112,27 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Files) -> anyhow::Re
     Ok(())
 }
 
-fn items(files: &Files, replace: bool) -> Vec<Item> {
+fn items(files: &Files, replace: bool) -> Vec<(Item, &Declared)> {
     let omitted = match replace {
         true => Omitted::Reset,
         false => Omitted::Kept,
     };
-    let queues = files.queues.iter().flatten();
-    let queues = queues.map(|(name, it)| (name, Desired::Queue(it.0.clone(), omitted)));
-    let schedules = files.schedules.iter().flatten();
-    let schedules = schedules.map(|(name, it)| (name, Desired::Schedule(it.0.clone())));
-    let item = |(name, desired): (&String, Desired)| Item {
-        name: name.clone(),
-        desired,
-    };
-    queues.chain(schedules).map(item).collect()
+    let values = |it: &Declared| it.entry.given.values.clone();
+    let queues = files.queues.iter().flat_map(BTreeMap::values);
+    let queues = queues.map(|it| (Desired::Queue(values(it), omitted), it));
+    let schedules = files.schedules.iter().flat_map(BTreeMap::values);
+    let schedules = schedules.map(|it| (Desired::Schedule(values(it)), it));
+    let items = queues.chain(schedules).map(|(desired, declared)| {
+        let name = declared.entry.name.clone();
+        (Item { name, desired }, declared)
+    });
+    items.collect()
 }
 
 /// Describes the settings of a queue that are not given and differ from their defaults.
 fn kept(given: &Values, queue: &v1::Queue) -> Vec<String> {
-    let [current, defaults] = [queue.rules, None].map(|rules| values(&rules.unwrap_or_default()));
+    let [current, defaults] =
+        [queue.settings, None].map(|settings| values(&settings.unwrap_or_default()));
     let others = queue_settings().filter(|it| !given.contains_key(it.field.name));
     let kept = others.filter(|it| it.value(&current) != it.value(&defaults));
     kept.map(|it| format!("{} {}", it.name(), it.format(it.value(&current))))
@@ -132,40 +142,40 @@ fn kept(given: &Values, queue: &v1::Queue) -> Vec<String> {
 fn read_all(files: &[PathBuf]) -> anyhow::Result<Files> {
     let mut desired = Files::default();
     for file in files {
-        let text = read(file)?;
-        for document in file::read(&text).with_context(|| file.display().to_string())? {
-            add("queue", document.queues, &mut desired.queues)?;
-            add("schedule", document.schedules, &mut desired.schedules)?;
+        for document in read(file).with_context(|| file.display().to_string())? {
+            add("queue", file, document.queues, &mut desired.queues)?;
+            add("schedule", file, document.schedules, &mut desired.schedules)?;
         }
-        desired.text += &(text + "\n");
     }
     Ok(desired)
 }
 
-fn add<T>(
+fn add(
     what: &str,
-    entries: Option<Entries<T>>,
-    desired: &mut Option<BTreeMap<String, T>>,
+    file: &Path,
+    entries: Option<Vec<Entry>>,
+    desired: &mut Option<BTreeMap<String, Declared>>,
 ) -> anyhow::Result<()> {
     let Some(entries) = entries else {
         return Ok(());
     };
     let desired = desired.get_or_insert_default();
-    for (name, entry) in entries.0 {
-        if desired.contains_key(&name) {
-            bail!("{what} {name} is defined in more than one document");
+    for entry in entries {
+        let Entry { name, line, .. } = &entry;
+        if desired.contains_key(name) {
+            let file = file.display();
+            bail!("{file}: line {line}: {what} {name} is defined in more than one document");
         }
-        desired.insert(name, entry);
+        let file = file.to_owned();
+        desired.insert(name.clone(), Declared { file, entry });
     }
     Ok(())
 }
 
-fn read(file: &Path) -> anyhow::Result<String> {
-    let name = file.display();
+fn read(file: &Path) -> anyhow::Result<Vec<Document>> {
     let bytes = match file.as_os_str() == "-" {
         true => std::io::stdin().lock().bytes().collect(),
         false => std::fs::read(file),
     };
-    let text = bytes.and_then(super::encoding::decode);
-    text.with_context(|| format!("cannot read {name}"))
+    Ok(file::read(&bytes.context("cannot read it")?)?)
 }

@@ -7,7 +7,6 @@ use tonic::{Code, Status};
 use super::connection::Session;
 use server::apply::{Item, Object, Plan, Store, Write, sqs_record};
 use server::error::{Problem, Reason};
-use state::model::Level;
 
 impl Store for Session {
     type Error = anyhow::Error;
@@ -21,10 +20,6 @@ impl Store for Session {
 
     fn namespace(&self) -> String {
         self.namespace.clone()
-    }
-
-    fn level(&self) -> Level {
-        Level::LATEST
     }
 
     async fn queue(&self, name: &str) -> anyhow::Result<v1::Queue> {
@@ -53,16 +48,7 @@ impl Store for Session {
     async fn write(&self, write: Write) -> anyhow::Result<Object> {
         let client = &self.client;
         Ok(match write {
-            // An update keeps the settings of a newer store that this binary does not know.
-            Write::SetQueue(v1::SetQueueRequest {
-                namespace,
-                queue,
-                rules,
-            }) => {
-                let get = v1::GetQueueRequest { namespace, queue };
-                let change = |current: &mut v1::QueueRules| *current = rules.unwrap_or_default();
-                Object::Queue(client.update_queue(get, change).await?.into())
-            }
+            Write::UpdateQueue(it) => Object::Queue(client.update_queue(it).await?.into()),
             Write::PauseQueue(it) => Object::Queue(client.pause_queue(it).await?.into()),
             Write::ResumeQueue(it) => Object::Queue(client.resume_queue(it).await?.into()),
             Write::SetSchedule(it) => Object::Schedule(client.set_schedule(*it).await?.into()),

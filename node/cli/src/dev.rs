@@ -33,6 +33,7 @@ const LOG_BUDGET_BYTES: u64 = 256 << 20;
 
 /// Runs the store. The peer and admin ports listen only on loopback, with self-signed certificates.
 pub fn run(mut args: DevArgs) -> anyhow::Result<ExitCode> {
+    check_exposure(&args)?;
     let _dir = args
         .temporary
         .then(|| temporary::configure(&mut args))
@@ -80,7 +81,7 @@ pub fn run(mut args: DevArgs) -> anyhow::Result<ExitCode> {
     config.hosts = args.host.clone();
     config.standalone = true;
     config.memory_limit_bytes = args.memory.memory_limit;
-    config.feature_level = args.level.feature_level.map(Into::into);
+    config.feature_level = args.level.feature_level;
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
@@ -116,6 +117,16 @@ pub fn run(mut args: DevArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
+fn check_exposure(args: &DevArgs) -> anyhow::Result<()> {
+    let ip = args.listen_ip;
+    if !ip.to_canonical().is_loopback() && args.access.is_none() && !args.open {
+        bail!(
+            "anyone who can reach {ip} would have full access; pass --access with access rules, or --open to allow that"
+        );
+    }
+    Ok(())
+}
+
 /// The test fixtures of the clients read the address from the first line.
 fn banner(args: &DevArgs, cluster_id: &str, is_copy: bool) -> String {
     let address = SocketAddr::new(args.listen_ip, args.client_port);
@@ -123,9 +134,6 @@ fn banner(args: &DevArgs, cluster_id: &str, is_copy: bool) -> String {
         "clients: http://{address} (gRPC, HTTP and web UI)\ndata:    {}\n",
         args.data_dir.display()
     );
-    if args.access.is_none() && !args.listen_ip.is_loopback() {
-        banner += "         Authorization is disabled: anyone who can connect has full access. Enable it with --access.\n";
-    }
     if is_copy {
         banner += "         (a copy; if the original was running, it holds the state from when copying began)\n";
     }
@@ -195,20 +203,18 @@ mod tests {
     use raft::transport::tls::TlsStore;
 
     #[test]
-    fn the_banner_warns_about_an_open_store() {
-        for (arguments, is_open) in [
-            (&["dev"][..], false),
-            (&["dev", "--listen-ip=0.0.0.0"], true),
-            (&["dev", "--listen-ip=0.0.0.0", "--access=file"], false),
+    fn only_loopback_is_open_without_a_flag() {
+        for (arguments, may_start) in [
+            (&["dev"][..], true),
+            (&["dev", "--listen-ip=::1"], true),
+            (&["dev", "--listen-ip=0.0.0.0"], false),
+            (&["dev", "--listen-ip=::"], false),
+            (&["dev", "--listen-ip=0.0.0.0", "--access=file"], true),
+            (&["dev", "--listen-ip=0.0.0.0", "--open"], true),
         ] {
             let found = DevArgs::augment_args(Command::new("dev")).get_matches_from(arguments);
             let args = DevArgs::from_arg_matches(&found).unwrap();
-            let text = banner(&args, "id", false);
-            assert_eq!(
-                text.contains("Authorization is disabled"),
-                is_open,
-                "{text}"
-            );
+            assert_eq!(check_exposure(&args).is_ok(), may_start, "{arguments:?}");
         }
     }
 

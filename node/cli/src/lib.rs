@@ -20,7 +20,6 @@ mod completions;
 pub mod connection;
 mod declared;
 pub mod dev;
-mod encoding;
 mod fields;
 pub mod lock;
 pub mod member;
@@ -42,6 +41,8 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use rustix::fs::Mode;
+use rustix::process::umask;
 use taskstore_api::CallError;
 
 use self::connection::{ClientArgs, ClientOptions};
@@ -131,15 +132,17 @@ pub enum Command {
     /// Run one member of a cluster. Used by the operator.
     Member(Box<MemberArgs>),
     /// Run a restore test and write a report. Used by the operator.
-    #[command(alias = "drill")]
     TestRestore(test_restore::TestRestoreArgs),
+    /// Started by `taskstore work`.
+    #[command(name = work::guard::COMMAND, hide = true)]
+    WorkGuard,
 }
 
 pub fn main() -> ExitCode {
     let words = command_first(std::env::args_os().collect());
     let mut parser = Cli::command();
-    let parsed = parser.try_get_matches_from_mut(&words).and_then(|matches| {
-        typed::remember(&parser, &matches, &words);
+    let parsed = parser.try_get_matches_from_mut(words).and_then(|matches| {
+        typed::remember(&parser, &matches);
         Cli::from_arg_matches(&matches)
     });
     let command = parsed.unwrap_or_else(|error| error.exit()).command;
@@ -171,6 +174,10 @@ fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
 }
 
 fn run(command: Command) -> ExitCode {
+    // These write payloads in clear. A member keeps its umask, because Kubernetes gives it its volume through a group.
+    if let Command::Dev(_) | Command::Backup(_) | Command::Restore(_) = command {
+        umask(Mode::RWXG | Mode::RWXO);
+    }
     let done = match command {
         Command::Member(args) => member::run(*args),
         Command::Dev(args) => dev::run(args),
@@ -179,6 +186,7 @@ fn run(command: Command) -> ExitCode {
         Command::Queue(args) => member::block_on(args.run(queue::execute)),
         Command::Namespace(args) => member::block_on(args.run(namespace::execute)),
         Command::Work(args) => member::block_on(work::run(*args)),
+        Command::WorkGuard => member::block_on(work::guard::run()),
         Command::Workers(args) => member::block_on(workers::run(args)),
         Command::Members(args) => member::block_on(args.run(members::list)),
         Command::Apply(args) => member::block_on(apply::run(args)),

@@ -116,7 +116,7 @@ async fn release(
     let found = client.get_records(request).await?.records.pop();
     if found.is_some_and(|record| record.value.is_empty()) {
         let delete = records.write().if_locked(&lock).delete(&args.name);
-        match delete.send().await {
+        match delete.try_send().await {
             Err(error) if !error.is_lease_lost() => return Err(error),
             _ => {}
         }

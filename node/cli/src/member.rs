@@ -37,7 +37,6 @@ pub fn log_to_stderr(filter: EnvFilter) {
         .log_internal_errors(false)
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
-    // A variable, because older images would reject a flag.
     let format = std::env::var("TASKSTORE_LOG_FORMAT").unwrap_or_default();
     match format.as_str() {
         "json" => logs.json().init(),

@@ -80,7 +80,6 @@ async fn queues(store: &Session) -> Result<Queues, CallError> {
     Ok(queues)
 }
 
-/// Empty if the store is below feature level 7.
 async fn namespaces(store: &Session) -> Result<Vec<v1::ListedNamespace>, CallError> {
     let request = v1::ListNamespacesRequest {
         page_size: PAGE_SIZE,
@@ -88,12 +87,8 @@ async fn namespaces(store: &Session) -> Result<Vec<v1::ListedNamespace>, CallErr
     };
     let mut namespaces = Vec::new();
     let read = |page: v1::ListNamespacesResponse| namespaces.extend(page.namespaces);
-    match store.client.pages(request, read).await {
-        Err(error) if !matches!(error.reason(), "FEATURE_NOT_ACTIVE" | "PATH_NOT_FOUND") => {
-            Err(error)
-        }
-        _ => Ok(namespaces),
-    }
+    store.client.pages(request, read).await?;
+    Ok(namespaces)
 }
 
 #[derive(Debug, Default, Serialize)]

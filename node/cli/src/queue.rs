@@ -105,8 +105,8 @@ fn print(queue: &v1::Queue) {
         eprintln!("warning: queue {name} does not exist");
     }
     let mut lines = vec![("queue".to_owned(), name)];
-    let (set, rules) = (current_values(queue), queue.rules.unwrap_or_default());
-    let defaults = values(&defaults::of(&rules));
+    let (set, settings) = (current_values(queue), queue.settings.unwrap_or_default());
+    let defaults = values(&defaults::of(&settings));
     lines.extend(queue_settings().map(|it| {
         let text = match (it.value(&set), it.value(&defaults)) {
             (value, _) if value != 0 => it.format(value),
@@ -122,7 +122,7 @@ fn print(queue: &v1::Queue) {
 /// The store describes an unknown queue as an empty one.
 fn exists(queue: &v1::Queue) -> bool {
     queue.paused
-        || queue.rules.unwrap_or_default() != v1::QueueRules::default()
+        || queue.settings.unwrap_or_default() != v1::QueueSettings::default()
         || queue.stats.unwrap_or_default() != v1::QueueStatsResponse::default()
 }
 

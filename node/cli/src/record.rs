@@ -89,14 +89,14 @@ async fn put(store: &Session, put: Put) -> anyhow::Result<bool> {
     let effect = Effect::Put(v1::Put {
         key: put.key.clone(),
         value: value.read()?,
-        ttl_ms: put.ttl.map_or(0, ms),
+        ttl_ms: put.ttl.map_or(0, |ttl| ms(ttl).max(1)),
     });
     send(store, write.effect(effect), &put.key, "put").await
 }
 
 /// `done` is the verb for the output: "put" or "deleted".
 async fn send(store: &Session, write: Write, key: &str, done: &str) -> anyhow::Result<bool> {
-    let written = write.send().await?;
+    let written = write.try_send().await?;
     store.print(&written, |written| print_written(key, done, written));
     Ok(written.done)
 }

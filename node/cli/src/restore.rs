@@ -29,16 +29,11 @@ pub struct RestoreArgs {
     /// Base backup. The default is the newest one before the target.
     pub backup: Option<String>,
     /// Restore up to and including this log index.
-    #[arg(
-        long,
-        alias = "upto-index",
-        value_name = "INDEX",
-        conflicts_with = "target_time"
-    )]
+    #[arg(long, value_name = "INDEX", conflicts_with = "target_time")]
     pub target_index: Option<u64>,
     /// Point-in-time restore up to this time, such as 2026-01-31T12:00:00Z. Without a target, everything in the bucket
     /// is restored.
-    #[arg(long, alias = "upto-time", value_name = "TIME")]
+    #[arg(long, value_name = "TIME")]
     pub target_time: Option<Timestamp>,
     /// Data directory for the new store. It must not contain a store.
     #[arg(long, default_value = "taskstore-data")]

@@ -1,4 +1,4 @@
-//! `taskstore schedule`: sets, shows and deletes schedules.
+//! `taskstore schedule`: sets, pauses, shows and deletes schedules.
 
 mod args;
 mod show;
@@ -25,6 +25,8 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             store.call(it.message(&namespace)?, print).await?;
         }
+        Action::Pause(it) => store.call(it.message(&namespace)?, print).await?,
+        Action::Resume(it) => store.call(it.message(&namespace)?, print).await?,
         Action::List => {
             let what = format!("schedules in {namespace}");
             let request = v1::ListSchedulesRequest {

@@ -6,7 +6,6 @@ mod confirm;
 mod filter;
 mod rerun;
 mod show;
-mod version;
 mod wait_reason;
 
 pub use self::filter::{parser_of_states, state_parser};
@@ -23,6 +22,7 @@ pub use self::show::print_created;
 use self::show::{print_all, print_claimed, print_failures, print_settled, print_task};
 use super::connection::Session;
 use super::output::table::{fields, print_lines};
+use crate::fields::time::Start;
 use settings::duration;
 
 const DEFAULT_WORKER: &str = "taskstore-cli";
@@ -33,8 +33,10 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         Action::Create(create) => {
             let mut task = create.task.message(namespace)?;
             task.payload = create.payload.read_as(&task.content_type)?;
-            if let Some(delay) = create.delay {
-                task.not_before_ms = service::clock::now_ms().saturating_add(duration::ms(delay));
+            match create.not_before {
+                Some(Start::At(ms)) => task.not_before_ms = ms,
+                Some(Start::After(ms)) => task.delay_ms = ms,
+                None => task.delay_ms = create.delay.map_or(0, duration::ms),
             }
             let request = v1::CreateRequest {
                 namespace: namespace.clone(),
@@ -81,19 +83,12 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         } => {
             let what = describe(store, "failed tasks", &queue, &filter);
             let filter = filter.message(queue);
-            version::check_payload_search(store, &filter).await?;
             let request = v1::ListFailuresRequest {
                 namespace: namespace.clone(),
                 filter: Some(filter),
                 newest_first,
             };
-            let mut failures = version::explain(client.call(request).await, "`task failures`")?;
-            if newest_first {
-                // An older store ignores the field.
-                failures
-                    .groups
-                    .sort_by_key(|it| std::cmp::Reverse(it.last_ms));
-            }
+            let failures = client.call(request).await?;
             store.print(&failures, |it| print_failures(it, &columns, &what));
         }
         Action::Stats(it) => {
@@ -107,12 +102,6 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
 async fn list(store: &Session, list: List) -> anyhow::Result<()> {
     let what = describe(store, "tasks", &list.queue, &list.filter);
     let (filter, view) = (list.filter.message(list.queue), view(list.full));
-    let new_flag = version::new_flag(&filter)
-        .or((!filter.kind.is_empty()).then_some("--kind"))
-        .or(list.newest_first.then_some("--newest-first"));
-    if let Some(flag) = new_flag {
-        version::check_read(store, flag).await?;
-    }
     let mut request = v1::ListRequest {
         namespace: store.namespace.clone(),
         queue: filter.queue,
@@ -132,9 +121,9 @@ async fn list(store: &Session, list: List) -> anyhow::Result<()> {
         min_revision: None,
     };
     let mut page = store.client.list(request.clone()).await?;
-    // A payload search ends a page early, and so does an older store, even if it has found nothing.
+    // A payload search ends a page early, even if it has found nothing.
     while page.tasks.is_empty() && !page.next_page_token.is_empty() {
-        if !request.payload_contains.is_empty() && std::io::stderr().is_terminal() {
+        if request.payload_contains.is_some() && std::io::stderr().is_terminal() {
             eprint!("searched {}%\r", page.searched_percent);
         }
         request.page_token = page.next_page_token;

@@ -15,7 +15,7 @@ use backup::restore_test::{self, RestoreTestReport};
 #[derive(Debug, Clone, Args)]
 pub struct TestRestoreArgs {
     /// The bucket and the backup to restore, as a JSON object.
-    #[arg(long, alias = "order", value_name = "JSON")]
+    #[arg(long, value_name = "JSON")]
     pub request: RestoreSpec,
     /// Directory that contains the credentials directory named in the request.
     #[arg(long)]

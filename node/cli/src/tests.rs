@@ -1,6 +1,4 @@
-//! Tests argument parsing, including the hidden aliases.
-
-use std::collections::BTreeSet;
+//! Tests argument parsing.
 
 use clap::error::ErrorKind;
 
@@ -83,41 +81,6 @@ fn parse(line: &str) -> Result<Command, clap::Error> {
     Cli::try_parse_from(words).map(|cli| cli.command)
 }
 
-/// Adds every command with each of its flags, hidden ones and aliases included, and once without a flag.
-fn collect_flags(command: &clap::Command, path: &str, found: &mut BTreeSet<(String, String)>) {
-    let mut flags = vec![String::new()];
-    for arg in command.get_arguments().filter(|arg| arg.get_id() != "help") {
-        let aliases = arg.get_all_aliases().unwrap_or_default();
-        let longs = aliases.into_iter().chain(arg.get_long());
-        flags.extend(longs.map(|long| format!("--{long}")));
-        flags.extend(arg.get_short().map(|short| format!("-{short}")));
-    }
-    found.extend(flags.into_iter().map(|flag| (path.to_owned(), flag)));
-    for inner in command
-        .get_subcommands()
-        .filter(|it| it.get_name() != "help")
-    {
-        for name in inner.get_all_aliases().chain([inner.get_name()]) {
-            collect_flags(inner, &format!("{path} {name}"), found);
-        }
-    }
-}
-
-#[test]
-fn every_released_flag_is_still_accepted() {
-    let (mut root, mut today, mut released) = (Cli::command(), BTreeSet::new(), BTreeSet::new());
-    root.build();
-    collect_flags(&root, "taskstore", &mut today);
-    for line in include_str!("released-flags.txt").lines() {
-        let (path, flags) = line.split_once(':').unwrap();
-        let flags = flags.split_whitespace().chain([""]);
-        released.extend(flags.map(|flag| (path.to_owned(), flag.to_owned())));
-    }
-    let (gone, new) = (&released - &today, &today - &released);
-    assert!(gone.is_empty(), "keep these, as aliases: {gone:?}");
-    assert!(new.is_empty(), "add these to released-flags.txt: {new:?}");
-}
-
 /// An unset shell variable must not select every task.
 #[test]
 fn an_empty_filter_is_rejected() {
@@ -139,22 +102,8 @@ fn an_empty_filter_is_rejected() {
 }
 
 #[test]
-fn an_alias_means_the_same_as_the_documented_name() {
-    const MINUTE: &str = "1970-01-01T00:01Z";
-    for (documented, alias) in [
-        ("task retry a", "task run a"),
-        (
-            "task create q --timeout 1s --lease 2s --max-attempts 3",
-            "task create q --run-ms-max 1000 --lease-ms 2000 --attempts-max 3",
-        ),
-        (
-            &format!("task create q --expires {MINUTE}"),
-            "task create q --start-by-ms 60000",
-        ),
-        (
-            &format!("task create q --not-before {MINUTE}"),
-            "task create q --not-before-ms 60000",
-        ),
+fn documented_synonyms_mean_the_same() {
+    for (documented, synonym) in [
         (
             "task list q --state retryable --state discarded",
             "task list q --state Retrying,dead-lettered",
@@ -165,69 +114,16 @@ fn an_alias_means_the_same_as_the_documented_name() {
         ("schedule get a", "schedule show a"),
         ("backup inspect a", "backup get a"),
         ("backup inspect a", "backup show a"),
-        (
-            "task claim q r --max-tasks 5 --max-bytes 1KiB --wait 1s",
-            "task claim q r --tasks-max 5 --bytes-max 1024 --wait-ms 1000",
-        ),
-        (
-            "task fail a --token 1 --retry-after 0s",
-            "task fail a --token 1 --retry-after-ms 0",
-        ),
-        (
-            "task release a --token 1 --delay 1s",
-            "task release a --token 1 --delay-ms 1000",
-        ),
-        (
-            "task list q --columns timeout,expires,max_attempts,lease_expirations",
-            "task list q --columns run_max,start_by,attempts_max,abandonments",
-        ),
-        (
-            "queue list --columns has_settings,lease_expirations_total",
-            "queue list --columns has_rules,abandoned_total",
-        ),
-        (
-            "queue set q --rate-limit 1 --rate-period 2s --max-concurrency 3 --max-group-concurrency 4",
-            "queue set q --starts-max 1 --starts-per 2s --running-max 3 --group-running-max 4",
-        ),
-        (
-            "queue set q --retention 1d --retention-count 2 --max-attempts 3 --max-lease-expirations 4",
-            "queue set q --keep 1d --keep-tasks 2 --attempts-max 3 --crashes-max 4",
-        ),
-        (
-            "queue set q --backoff-initial 1s --backoff-max 2s",
-            "queue set q --retry-first 1s --retry-max 2s",
-        ),
-        ("backup test-restore", "backup drill"),
-        ("restore --target-index 5", "restore --upto-index 5"),
-        (
-            "bench --scenarios cycle --rbac --pipeline",
-            "bench --rows cycle --rules --together",
-        ),
     ] {
         let parsed = |line| format!("{:?}", parse(line).unwrap());
-        assert_eq!(parsed(documented), parsed(alias));
+        assert_eq!(parsed(documented), parsed(synonym));
     }
 }
 
 #[test]
-fn a_millisecond_flag_has_the_constraints_of_its_documented_flag() {
-    for (line, kind) in [
-        (
-            "task create q --timeout 1s --run-ms-max 5",
-            ErrorKind::ArgumentConflict,
-        ),
-        (
-            "task delete a --finished-before-ms 5",
-            ErrorKind::ArgumentConflict,
-        ),
-        (
-            "task delete --finished-before-ms 5",
-            ErrorKind::MissingRequiredArgument,
-        ),
-        ("task create q --timeout 30", ErrorKind::ValueValidation),
-    ] {
-        assert_eq!(parse(line).unwrap_err().kind(), kind, "{line}");
-    }
+fn a_duration_needs_a_unit() {
+    let error = parse("task create q --timeout 30").unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ValueValidation);
 }
 
 #[test]
@@ -237,8 +133,6 @@ fn completions_offer_documented_names_only() {
         for name in ["test-restore", "max-concurrency", "not-before", "endpoint"] {
             assert!(script.contains(name), "{shell}: {name}");
         }
-        for name in ["upto-index", "running-max", "not-before-ms", "guard-of"] {
-            assert!(!script.contains(name), "{shell}: {name}");
-        }
+        assert!(!script.contains("guard-of"), "{shell}");
     }
 }

@@ -6,6 +6,7 @@ mod args;
 mod children;
 mod command;
 mod gateway;
+pub mod guard;
 mod handler;
 mod http;
 mod metadata;
@@ -40,7 +41,7 @@ pub async fn run(args: WorkArgs) -> anyhow::Result<ExitCode> {
         Some(url) => App::Http(Box::new(http::Endpoint::new(url, &args)?)),
         None => App::Command(command::CommandLine::new(&args.command)?),
     };
-    let handler = Arc::new(Handler::new(app, args.concurrency));
+    let handler = Arc::new(Handler::new(app, &args));
     let stopping = CancellationToken::new();
     let code = tokio::select! {
         biased;

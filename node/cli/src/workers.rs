@@ -67,23 +67,15 @@ async fn show(store: &Session, args: &WorkersArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns each worker with the queues that it claims from but runs no task of. An older store knows none.
+/// Returns each worker with the queues that it claims from but runs no task of.
 async fn idle_workers(
     store: &Session,
     args: &WorkersArgs,
     running: &[v1::Task],
 ) -> anyhow::Result<Vec<v1::ListedWorker>> {
     let namespace = args.queues.request(store).namespace;
-    let mut workers = match store
-        .client
-        .call(v1::ListWorkersRequest { namespace })
-        .await
-    {
-        Err(error) if matches!(error.reason(), "PATH_NOT_FOUND" | "FEATURE_NOT_ACTIVE") => {
-            Vec::new()
-        }
-        response => response?.workers,
-    };
+    let request = v1::ListWorkersRequest { namespace };
+    let mut workers = store.client.call(request).await?.workers;
     let busy = BTreeSet::from_iter(
         running
             .iter()

@@ -167,18 +167,11 @@ fn print_list(listed: &v1::ListWorkflowsResponse) {
         return eprintln!("no workflows");
     }
     let rows = listed.workflows.iter().map(|workflow| {
-        // An older store reports only dead letters.
-        let (step, error) = match workflow.status {
-            0 => (&workflow.failed_step, &workflow.error),
-            _ => (&workflow.failing_step, &workflow.failing_error),
-        };
-        let mut row = fields(&v1::ListedWorkflow {
-            failing_step: step.clone(),
-            error: error.lines().next().unwrap_or_default().into(),
+        let error = workflow.failing_error.lines().next().unwrap_or_default();
+        fields(&v1::ListedWorkflow {
+            error: error.into(),
             ..workflow.clone()
-        });
-        row.retain(|(name, _)| name != "status" || workflow.status != 0);
-        row
+        })
     });
     print_table(
         rows,
@@ -224,10 +217,7 @@ fn print(workflow: &v1::Workflow) {
             .map(|it| format!("{} {}", it.steps, state_name(it.state))),
     );
     if !counts.is_empty() {
-        let status = match workflow.status() {
-            WorkflowStatus::Unspecified => state_name(workflow.state),
-            status => status_name(status),
-        };
+        let status = status_name(workflow.status());
         println!("{status}: {}", counts.join(", "));
     }
     if !workflow.failing_step.is_empty() {

@@ -35,7 +35,7 @@ func checkResults(results, items int) error {
 // A parent accepts children from later requests only while it has an unfinished child. So each parent is sent with its
 // first child, which is held back if more children follow in later requests.
 func planCreates(tasks []v1.NewTask) (requests [][]int, held []int) {
-	canHold := func(i int) bool { return tasks[i].NotBeforeMs.IsZero() }
+	canHold := func(i int) bool { return tasks[i].NotBeforeMs.IsZero() && tasks[i].DelayMs == 0 }
 	first := map[string]int{}
 	for i := range tasks {
 		parent := tasks[i].Parent

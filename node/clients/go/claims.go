@@ -31,14 +31,14 @@ type ClaimOptions struct {
 func (s *Store) Claim(ctx context.Context, options ClaimOptions) ([]TaskInfo, error) {
 	body := v1.ClaimRequest{
 		Queues:   options.Queues,
-		TasksMax: options.MaxTasks,
+		MaxTasks: options.MaxTasks,
 		LeaseMs:  v1.Duration(options.Lease),
 		Worker:   options.Worker,
 		ClaimID:  cmp.Or(options.ID, newID()),
 	}
 	r := post("/tasks:claim", &body)
 	r.wait, r.waitField = options.Wait, &body.WaitMs
-	response, err := call[v1.ClaimResponse](ctx, s, r)
+	response, err := s.call[v1.ClaimResponse](ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (s *Store) Release(ctx context.Context, leased Leased, delay time.Duration)
 
 // Settle settles any number of claimed tasks. If some are rejected, the error is a [*BatchError].
 func (s *Store) Settle(ctx context.Context, settles ...Settle) error {
-	_, err := settleAll(ctx, s, settles)
+	_, err := s.settleAll(ctx, settles)
 	return err
 }
 
@@ -124,7 +124,7 @@ func (s *Store) Extend(ctx context.Context, leased Leased, lease time.Duration) 
 // ExtendMany renews any number of leases, and returns the duration of each, or 0 if it was not renewed. If some are
 // rejected, the error is a [*BatchError].
 func (s *Store) ExtendMany(ctx context.Context, extends ...Extend) ([]time.Duration, error) {
-	results, err := settleAll(ctx, s, extends)
+	results, err := s.settleAll(ctx, extends)
 	leases := make([]time.Duration, len(extends))
 	for i, result := range results {
 		if result.Extended != nil {
@@ -135,8 +135,8 @@ func (s *Store) ExtendMany(ctx context.Context, extends ...Extend) ([]time.Durat
 }
 
 // settleAll returns the results that it has received, even with an error.
-func settleAll[T interface{ settle() (v1.Settle, error) }](
-	ctx context.Context, s *Store, items []T,
+func (s *Store) settleAll[T interface{ settle() (v1.Settle, error) }](
+	ctx context.Context, items []T,
 ) (results []v1.SettleResult, err error) {
 	settles := make([]v1.Settle, len(items))
 	for i, item := range items {
@@ -159,7 +159,7 @@ func settleAll[T interface{ settle() (v1.Settle, error) }](
 func (s *Store) settleBatch(ctx context.Context, settles []v1.Settle, timeout time.Duration) ([]v1.SettleResult, error) {
 	r := post("/tasks:settle", &v1.SettleBatchRequest{Settles: settles})
 	r.timeout = timeout
-	response, err := call[v1.SettleBatchResponse](ctx, s, r)
+	response, err := s.call[v1.SettleBatchResponse](ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (s *Store) settleBatch(ctx context.Context, settles []v1.Settle, timeout ti
 
 // onlyItem unwraps the error of a batch of one.
 func onlyItem(err error) error {
-	if batch := (*BatchError)(nil); errors.As(err, &batch) {
+	if batch, ok := errors.AsType[*BatchError](err); ok {
 		return batch.Errors[0]
 	}
 	return err

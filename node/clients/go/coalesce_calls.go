@@ -3,9 +3,10 @@ package taskstore
 import (
 	"bytes"
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	v1 "taskstore.dev/go/internal/v1"
 )
@@ -15,8 +16,6 @@ const (
 	maxDirectRecordCalls = 4
 	// A larger transaction would hold up the others.
 	maxBatchedWriteBytes = 16 << 10
-	// How long transactions are sent alone after a member turned out to be too old for batches.
-	writeBatchPause = time.Minute
 )
 
 // coalescers has the calls that can share a request.
@@ -25,8 +24,7 @@ type coalescers struct {
 	creates coalescer[string, v1.NewTask, v1.CreateResponse]
 	gets    coalescer[consistency, string, []v1.Record]
 	// The items are JSON.
-	writes       coalescer[struct{}, []byte, v1.WriteResponse]
-	writesPaused period
+	writes coalescer[struct{}, []byte, v1.WriteResponse]
 }
 
 func (s *Store) newCoalescers() *coalescers {
@@ -43,7 +41,9 @@ func (s *Store) newCoalescers() *coalescers {
 }
 
 // finish returns the result that a call got from its batch, or else sends it alone.
-func finish[Response any](ctx context.Context, s *Store, r request, start time.Time, batched batchOutcome[Response]) (*Response, error) {
+func (s *Store) finish[Response any](
+	ctx context.Context, r request, start time.Time, batched batchOutcome[Response],
+) (*Response, error) {
 	if batched.result != nil {
 		return batched.result, nil
 	}
@@ -58,11 +58,11 @@ func (s *Store) create(ctx context.Context, queue string, task *v1.NewTask) (Cre
 	}
 	start, batched := time.Now(), batchOutcome[v1.CreateResponse]{}
 	defer s.creates.leave()
-	if s.creates.enter() && checkUTF8(task) == nil {
+	if s.creates.enter() {
 		task.Payload, task.Labels = slices.Clone(task.Payload), slices.Clone(task.Labels)
 		batched = s.creates.join(ctx, queue, *task)
 	}
-	response, err := finish(ctx, s, post(queuePath(queue)+"/tasks", task), start, batched)
+	response, err := s.finish(ctx, post(queuePath(queue)+"/tasks", task), start, batched)
 	return readCreated(response), err
 }
 
@@ -78,7 +78,7 @@ func (s *Store) sendCreates(queue string, tasks []v1.NewTask, onOverdue func()) 
 func (s *Store) getRecord(ctx context.Context, key string) ([]v1.Record, error) {
 	start, batched := time.Now(), batchOutcome[[]v1.Record]{}
 	defer s.gets.leave()
-	if s.gets.enter() && s.recorder == nil && checkUTF8(key) == nil {
+	if s.gets.enter() && s.recorder == nil && utf8.ValidString(key) {
 		if batched = s.gets.join(ctx, s.reads, key); batched.result != nil {
 			return *batched.result, nil
 		}
@@ -111,8 +111,8 @@ func (s *Store) sendGets(reads consistency, keys []string, onOverdue func()) ([]
 
 func (s *Store) write(ctx context.Context, r request) (*v1.WriteResponse, error) {
 	start, batched := time.Now(), batchOutcome[v1.WriteResponse]{}
-	if r.wait != 0 || s.recorder != nil || s.writesPaused.isActive() {
-		return call[v1.WriteResponse](ctx, s, r)
+	if r.wait != 0 || s.recorder != nil {
+		return s.call[v1.WriteResponse](ctx, r)
 	}
 	defer s.writes.leave()
 	if s.writes.enter() {
@@ -120,20 +120,17 @@ func (s *Store) write(ctx context.Context, r request) (*v1.WriteResponse, error)
 		if err != nil {
 			return nil, err
 		}
-		if r.body = json.RawMessage(body); len(body) <= maxBatchedWriteBytes {
+		if r.body = jsontext.Value(body); len(body) <= maxBatchedWriteBytes {
 			batched = s.writes.join(ctx, struct{}{}, body)
 		}
 	}
-	return finish(ctx, s, r, start, batched)
+	return s.finish(ctx, r, start, batched)
 }
 
 func (s *Store) sendWrites(_ struct{}, writes [][]byte, onOverdue func()) ([]batchOutcome[v1.WriteResponse], *failure) {
 	body := slices.Concat([]byte(`{"writes":[`), bytes.Join(writes, []byte(",")), []byte("]}"))
 	var response v1.WriteBatchResponse
-	f := s.transport.sendOnce(post("/records:batch", json.RawMessage(body)), &response, onOverdue)
-	if f != nil && f.err != nil && f.err.Reason == "PATH_NOT_FOUND" {
-		s.writesPaused.start(writeBatchPause)
-	}
+	f := s.transport.sendOnce(post("/records:batch", jsontext.Value(body)), &response, onOverdue)
 	return readAll(response.Results, func(item *v1.WriteResult) batchOutcome[v1.WriteResponse] {
 		inDoubt := item.Error != nil && item.Error.Reason == "OUTCOME_UNKNOWN"
 		return batchOutcome[v1.WriteResponse]{result: item.Written, inDoubt: inDoubt}

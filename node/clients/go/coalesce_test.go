@@ -39,16 +39,14 @@ func TestBatchedWritesApplyOnceAndRaiseTheFollowerRevision(t *testing.T) {
 			var group sync.WaitGroup
 			sums := make([]int64, 40)
 			for i := range sums {
-				group.Add(1)
-				go func() {
-					defer group.Done()
+				group.Go(func() {
 					written, err := s.Write(ctx, Transaction{Effects: []Effect{Add{Key: "counter", By: 1}}})
 					if err != nil || *s.transport.minRevision(readYourWrites) < written.Revision {
 						t.Errorf("revision %d was not observed: %v", written.Revision, err)
 						return
 					}
 					sums[i] = written.Added[0]
-				}()
+				})
 			}
 			until(ctx, t, func() bool { return s.writes.active.Load() == 40 && g.batches.Load() > 0 })
 			g.open()
@@ -83,7 +81,7 @@ func TestCancelledCallLeavesOnlyAnUnsentBatch(t *testing.T) {
 
 func TestProtobufHasEveryFieldOfARecord(t *testing.T) {
 	ctx, s := setUp(t, Config{})
-	try(s.Write(ctx, Transaction{Effects: []Effect{Put{Key: "a", Value: 1, TTL: time.Hour}}})).or(t)
+	try(s.Write(ctx, Transaction{Effects: []Effect{Put{Key: "a", Value: 1, TTL: new(time.Hour)}}})).or(t)
 	try(s.Write(ctx, Transaction{Effects: []Effect{Acquire{Key: "a", Holder: "me", Lease: time.Hour}}})).or(t)
 	address := "http://" + endpoint + s.transport.base + "/records:get"
 	request := try(http.NewRequest(http.MethodPost, address, strings.NewReader(`{"keys": ["a"]}`))).or(t)
@@ -99,7 +97,7 @@ func TestProtobufHasEveryFieldOfARecord(t *testing.T) {
 			t.Errorf("%s was not decoded", field.Name)
 		}
 	}
-	fromJSON := try(call[v1.Record](ctx, s, get("/records/a", nil))).or(t)
+	fromJSON := try(s.call[v1.Record](ctx, get("/records/a", nil))).or(t)
 	equal(t, time.Duration(found.LeaseMs).Round(time.Hour), time.Hour)
 	fromJSON.LeaseMs = found.LeaseMs
 	equal(t, fmt.Sprint(found), fmt.Sprint(*fromJSON))

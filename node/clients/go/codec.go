@@ -2,14 +2,15 @@ package taskstore
 
 import (
 	"bytes"
-	"crypto/rand"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"errors"
+	"math"
 	"reflect"
+	"strconv"
 	"strings"
-	"time"
-	"unicode/utf8"
+	"uuid"
 )
 
 const jsonType = "application/json"
@@ -41,7 +42,42 @@ func decode(data []byte, target any) error {
 	if len(data) == 0 {
 		return nil
 	}
+	if hasLongNumber(data) {
+		return jsonv2.Unmarshal(data, target, json.DefaultOptionsV1(), exactIntegers)
+	}
 	return json.Unmarshal(data, target)
+}
+
+// exactIntegers decodes an integer into an any as a json.Number, if it is too large for a float64 to tell it from its
+// neighbours.
+var exactIntegers = jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(func(in *jsontext.Decoder, target *any) error {
+	if in.PeekKind() != jsontext.KindNumber {
+		return errors.ErrUnsupported
+	}
+	text, err := in.ReadValue()
+	if err != nil {
+		return err
+	}
+	number, err := strconv.ParseFloat(string(text), 64)
+	if math.Abs(number) >= 1<<53 && !bytes.ContainsAny(text, ".eE") {
+		*target = json.Number(text)
+		return nil
+	}
+	*target = number
+	return err
+}))
+
+// hasLongNumber reports whether the data has as many digits in a row as 2⁵³. Other data is decoded faster.
+func hasLongNumber(data []byte) bool {
+	digits := 0
+	for _, c := range data {
+		if digits++; c < '0' || c > '9' {
+			digits = 0
+		} else if digits == len("9007199254740992") {
+			return true
+		}
+	}
+	return false
 }
 
 // canBeEmpty reports whether no data is a valid T: nil, or a value without content.
@@ -55,49 +91,6 @@ func canBeEmpty[T any]() bool {
 	}
 }
 
-// checkUTF8 rejects a request with text that encoding/json would alter, which could make two ids or keys the same.
-func checkUTF8(request any) error {
-	if field := invalidText(reflect.ValueOf(request)); field != nil {
-		return errorf("INVALID_FIELD", "%s must be valid UTF-8", strings.Join(field, "."))
-	}
-	return nil
-}
-
-// invalidText returns the path to the first string that is not valid UTF-8, or nil.
-func invalidText(v reflect.Value) []string {
-	switch v.Kind() {
-	case reflect.String:
-		if !utf8.ValidString(v.String()) {
-			return []string{}
-		}
-	case reflect.Pointer:
-		return invalidText(v.Elem())
-	case reflect.Slice:
-		if v.Type().Elem().Kind() == reflect.Uint8 {
-			return nil
-		}
-		for i := range v.Len() {
-			if path := invalidText(v.Index(i)); path != nil {
-				return path
-			}
-		}
-	case reflect.Struct:
-		for i := range v.NumField() {
-			// Unexported fields are not sent.
-			if !v.Field(i).CanInterface() {
-				continue
-			}
-			if path := invalidText(v.Field(i)); path != nil {
-				if name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ","); name != "" {
-					path = append([]string{name}, path...)
-				}
-				return path
-			}
-		}
-	}
-	return nil
-}
-
 // truncate returns valid UTF-8 of at most limit bytes.
 func truncate(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
@@ -105,23 +98,7 @@ func truncate(text string, limit int) string {
 }
 
 // newID returns a UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it.
-func newID() string {
-	var id [16]byte
-	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16)
-	rand.Read(id[6:])
-	return formatUUID(id, 7)
-}
+func newID() string { return uuid.NewV7().String() }
 
 // newRandomID returns a UUIDv4, which the store accepts at any age.
-func newRandomID() string {
-	var id [16]byte
-	rand.Read(id[:])
-	return formatUUID(id, 4)
-}
-
-func formatUUID(id [16]byte, version byte) string {
-	id[6] = id[6]&0x0f | version<<4
-	id[8] = id[8]&0x3f | 0x80 // variant
-	text := hex.EncodeToString(id[:])
-	return text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]
-}
+func newRandomID() string { return uuid.NewV4().String() }

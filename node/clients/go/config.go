@@ -18,12 +18,12 @@ import (
 const (
 	defaultPort    = "7400"
 	defaultTimeout = 30 * time.Second
-	// Where the operator mounts the token.
-	defaultTokenFile = "/var/run/secrets/taskstore/token"
 )
 
 // Config says how to connect to a store. A field that is left empty is read from the environment variable named in its
-// comment, as for the CLI. The files are reloaded when they change.
+// comment, as for the CLI, and then from the mounted Secret. The files are reloaded when they change.
+//
+// An empty TASKSTORE_ENDPOINTS or TASKSTORE_NAMESPACE is an error, and so is an empty Endpoints that is not nil.
 type Config struct {
 	// Endpoints are host:port addresses, in failover order (TASKSTORE_ENDPOINTS, comma-separated). Defaults to
 	// localhost:7400.
@@ -43,7 +43,7 @@ type Config struct {
 	CertificateFile, KeyFile string
 
 	// TokenFile has a bearer token (TASKSTORE_TOKEN_FILE), which is sent only over TLS or loopback. Defaults to the
-	// ServiceAccount token that the operator mounts.
+	// mounted token.
 	TokenFile string
 
 	// Timeout is how long a call is retried, in addition to its long-poll time. Defaults to 30 seconds.
@@ -53,26 +53,41 @@ type Config struct {
 	Logger *slog.Logger
 
 	// OnCreate may change the options of each new task, for example to add the trace context. It is not called for
-	// schedules. A store below feature level 5 drops the trace context.
+	// schedules.
 	OnCreate func(ctx context.Context, queue string, options *Options)
 
 	// OutboxTable is the table of [CreateTx], as TABLE or SCHEMA.TABLE. Defaults to taskstore_outbox.
 	OutboxTable string
 }
 
+// checkEnvironment rejects an empty variable that would select the default store or namespace.
+func (c Config) checkEnvironment() error {
+	check := func(name string, isRead bool) error {
+		if value, isSet := os.LookupEnv(name); isRead && isSet && value == "" {
+			return fmt.Errorf("taskstore: %s is set but empty; unset it to use the default", name)
+		}
+		return nil
+	}
+	return cmp.Or(check("TASKSTORE_ENDPOINTS", c.Endpoints == nil), check("TASKSTORE_NAMESPACE", c.Namespace == ""))
+}
+
 func (c Config) withDefaults() Config {
 	fill := func(field *string, name, fallback string) {
 		*field = cmp.Or(*field, os.Getenv("TASKSTORE_"+name), fallback)
 	}
-	endpoints := strings.Join(c.Endpoints, ",")
-	fill(&endpoints, "ENDPOINTS", "localhost")
-	c.Endpoints = strings.Split(endpoints, ",")
+	if endpoints := os.Getenv("TASKSTORE_ENDPOINTS"); c.Endpoints == nil && endpoints != "" {
+		c.Endpoints = []string{endpoints}
+	}
 	fill(&c.Namespace, "NAMESPACE", "default")
 	fill(&c.CAFile, "CA_FILE", "")
 	fill(&c.ServerName, "SERVER_NAME", "")
 	fill(&c.CertificateFile, "CERTIFICATE_FILE", "")
 	fill(&c.KeyFile, "KEY_FILE", "")
-	fill(&c.TokenFile, "TOKEN_FILE", defaultTokenFile)
+	fill(&c.TokenFile, "TOKEN_FILE", "")
+	if c = c.withMounted(); c.Endpoints == nil {
+		c.Endpoints = []string{"localhost"}
+	}
+	c.Endpoints = strings.Split(strings.Join(c.Endpoints, ","), ",")
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	c.OutboxTable = cmp.Or(c.OutboxTable, "taskstore_outbox")
 	c.Logger = cmp.Or(c.Logger, slog.Default())

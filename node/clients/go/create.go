@@ -13,13 +13,13 @@ import (
 // How long a producer has to create all children of a task, across restarts.
 const holdFor = 24 * time.Hour
 
-// newTask fixes the id and the start time, so that every retry sends the same task.
+// newTask fixes the id, so that every retry sends the same task.
 func (s *Store) newTask(
 	ctx context.Context, queue string, payload any, options Options, defaultID func() string,
 ) (v1.NewTask, error) {
 	if s.config.OnCreate != nil {
-		// The caller may share the slice between tasks, and the hook may append to it.
-		options.Labels = slices.Clone(options.Labels)
+		// The caller may share the options between tasks.
+		options = options.clone()
 		s.config.OnCreate(ctx, queue, &options)
 	}
 	if options.ID == "" {
@@ -29,18 +29,8 @@ func (s *Store) newTask(
 }
 
 func encodeTask(payload any, options Options) (v1.NewTask, error) {
-	if options.Delay != 0 {
-		if !options.NotBefore.IsZero() {
-			return v1.NewTask{}, errorf("INVALID_FIELD", "only one of Delay and NotBefore may be set")
-		}
-		if options.Delay > maxDelay {
-			return v1.NewTask{}, errorf("INVALID_FIELD", "Delay must be at most %v, got %v (API field not_before_ms)", maxDelay, options.Delay)
-		}
-		options.NotBefore = time.Now().Add(options.Delay)
-	}
-	if !options.ExpiresAt.IsZero() && !options.StartBy.IsZero() {
-		return v1.NewTask{}, errorf("INVALID_FIELD", "only one of ExpiresAt and StartBy may be set")
-	}
+	// A computed delay may have passed already.
+	options.Delay = max(options.Delay, 0)
 	task := options.wire()
 	data, contentType, err := encode(payload)
 	if err != nil {
@@ -102,7 +92,7 @@ func (b *createBatch) send(ctx context.Context, items []int) error {
 	for n, i := range items {
 		tasks[n] = b.tasks[i]
 	}
-	response, err := call[v1.CreateBatchResponse](ctx, b.store, createBatchRequest(b.queue, tasks))
+	response, err := b.store.call[v1.CreateBatchResponse](ctx, createBatchRequest(b.queue, tasks))
 	if hasReason(err, "QUEUE_FULL") {
 		for _, i := range items {
 			b.errs[i] = err
@@ -123,7 +113,7 @@ func (b *createBatch) send(ctx context.Context, items []int) error {
 
 // checkPermission checks that held tasks can be released later, with a filter that matches no task.
 func (b *createBatch) checkPermission(ctx context.Context) error {
-	_, err := b.store.Act(ctx, ActionRun, Filter{Queue: b.queue, States: []State{StateRunning}, Kind: newID()})
+	_, err := b.store.Act(ctx, ActionRun, Filter{Queue: b.queue, States: []State{StateRunning}, Kind: new(newID())})
 	if hasReason(err, "NOT_ALLOWED") {
 		return fmt.Errorf("%w; it is required when a parent's children span several requests", err)
 	}
@@ -153,7 +143,7 @@ func (b *createBatch) release(ctx context.Context, held []int) error {
 		for _, i := range items {
 			body.IDs = append(body.IDs, b.tasks[i].ID)
 		}
-		response, err := call[v1.ActResponse](ctx, b.store, post("/tasks:act", &body))
+		response, err := b.store.call[v1.ActResponse](ctx, post("/tasks:act", &body))
 		if err != nil {
 			return err
 		}

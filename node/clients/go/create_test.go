@@ -33,11 +33,11 @@ func TestOptionsAndHookReachTheStore(t *testing.T) {
 func TestBadInputNamesItsField(t *testing.T) {
 	ctx, s := setUp(t, Config{})
 	for want, options := range map[string]Options{
-		"id must be valid UTF-8":     {ID: "\xff"},
-		"labels must be valid UTF-8": {Labels: []string{"a", "\xff"}},
-		"priority must be 0 to 9":    {Priority: 12},
-		"lease_ms":                   {Lease: -time.Nanosecond},
-		"Delay and NotBefore":        {Delay: time.Hour, NotBefore: time.Now()},
+		"id must be valid UTF-8":                  {ID: "\xff"},
+		"labels must be valid UTF-8":              {Labels: []string{"a", "\xff"}},
+		"priority must be 0 to 9":                 {Priority: new(12)},
+		"lease_ms":                                {Lease: -time.Nanosecond},
+		"Delay cannot be combined with NotBefore": {Delay: time.Hour, NotBefore: time.Now()},
 	} {
 		_, err := numbers.Create(ctx, s, 1, options)
 		is(t, err, ErrInvalid)
@@ -98,14 +98,12 @@ func createConcurrently(ctx context.Context, t *testing.T, s *Store, all []Optio
 	var group sync.WaitGroup
 	errs := make([]error, len(all))
 	for i, options := range all {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			var created Created
 			if created, errs[i] = numbers.Create(ctx, s, i, options); errs[i] == nil && created.ID != options.ID {
 				t.Errorf("create %s got the result of %s", options.ID, created.ID)
 			}
-		}()
+		})
 	}
 	until(ctx, t, func() bool { return s.creates.active.Load() == int64(len(all)) })
 	return func() []error { group.Wait(); return errs }
@@ -135,7 +133,7 @@ func TestConcurrentCreatesFailIndependently(t *testing.T) {
 	ctx, s := setUp(t, Config{Endpoints: []string{g.endpoint}})
 	all := withIDs(40)
 	for i := 0; i < len(all); i += 2 {
-		all[i].Priority = 12
+		all[i].Priority = new(12)
 	}
 	wait := createConcurrently(ctx, t, s, all)
 	g.open()
@@ -168,4 +166,42 @@ func TestCancelledCreateIsInDoubtIfItWasSent(t *testing.T) {
 	}
 	_, err := numbers.Create(creating, s, 1, Options{})
 	equal(t, err, context.Canceled)
+}
+
+func TestBatchInAFullStoreHasAnErrorForEachTask(t *testing.T) {
+	s := must(New(Config{Endpoints: []string{endpoint}, Namespace: "small", Timeout: testTimeout}))
+	defer s.Close()
+	large := NewTask[[]byte]{Payload: make([]byte, 1<<20)}
+	_, err := NewQueue[[]byte, int]("q").CreateMany(t.Context(), s, []NewTask[[]byte]{large, large})
+	var batch *BatchError
+	if !errors.Is(err, ErrFull) || !errors.As(err, &batch) || len(batch.Unwrap()) != 2 {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRepeatedCreateIsIdempotentInAStoreAndARecorder(t *testing.T) {
+	ctx, store := setUp(t, Config{})
+	for _, s := range []*Store{store, NewRecorder(Config{}).Store} {
+		options := Options{ID: "reminder", Delay: time.Hour}
+		equal(t, try(numbers.Create(ctx, s, 1, options)).or(t).Existed, false)
+		options.Delay -= time.Minute
+		equal(t, try(numbers.Create(ctx, s, 1, options)).or(t).Existed, true)
+		_, err := numbers.Create(ctx, s, 2, options)
+		is(t, err, ErrDuplicate)
+		_, err = s.Write(ctx, Transaction{Effects: []Effect{numbers.CreateEffect(1, options)}})
+		is(t, err, ErrDuplicate)
+
+		overdue := try(numbers.Create(ctx, s, 1, Options{Delay: -time.Hour})).or(t)
+		equal(t, try(s.Get(ctx, overdue.ID)).or(t).State, StateAvailable)
+	}
+}
+
+func TestDelayedChildIsNotHeldAndReleased(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	tasks := []NewTask[int]{{Options: Options{ID: "parent"}}}
+	for n := range maxBatchItems + 5 {
+		tasks = append(tasks, NewTask[int]{n, Options{Parent: "parent", Delay: time.Hour}})
+	}
+	try(numbers.CreateMany(ctx, s, tasks)).or(t)
+	equal(t, try(s.Stats(ctx, numbers.Name())).or(t).Scheduled, uint64(len(tasks)-1))
 }

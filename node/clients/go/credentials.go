@@ -51,8 +51,7 @@ func (c Config) dialTLS(ctx context.Context, network, address string) (net.Conn,
 // isTLSRejection reports whether one side refused the other's handshake. In TLS 1.3, a client learns that its
 // certificate was refused only when it reads the first response.
 func isTLSRejection(err error) bool {
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "remote error" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		alert := op.Err.Error()
 		return strings.Contains(alert, "certificate") || strings.Contains(alert, "handshake")
 	}
@@ -84,7 +83,7 @@ func (f *tokenFile) read() (string, *Error) {
 	if err != nil {
 		return "", nil
 	}
-	text := strings.TrimSpace(string(content))
+	text := strings.TrimSpace(strings.TrimPrefix(string(content), "\uFEFF"))
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return "", errorf("TOKEN_INVALID", "the token in %s must be one line of printable ASCII characters", f.path)
 	}

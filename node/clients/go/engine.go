@@ -32,7 +32,7 @@ const (
 //	               │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
 //	               │                 │  └─grace over──▶ cancel ─▶ settle if it succeeded after all, else release
 //	               │                 └─ renew after each third of the lease, on progress, and if it may have ended
-//	               └─ no slot soon, or a handler has paused its group ─▶ release
+//	               └─ no slot soon, paused or cancelled ─▶ release
 //
 // One goroutine owns all state, and never blocks on I/O. Handlers and requests run in goroutines of their own. At most
 // one claim, renewal, lease check and settle each are in flight, so batches grow with the load.
@@ -45,7 +45,7 @@ type engine struct {
 
 	ended chan *attempt
 	// The result of a lease check. It is buffered, because a shutdown does not wait for it.
-	checked chan []*attempt
+	checked chan map[*attempt]checkResult
 	// A request's goroutine sends the function that applies its response.
 	responses chan func()
 	// The context of handlers, and of requests. The latter ends at the last moment of a shutdown.
@@ -80,7 +80,7 @@ func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers 
 		handlers:  handlers,
 		ended:     make(chan *attempt, config.Concurrency),
 		health:    health,
-		checked:   make(chan []*attempt, 1),
+		checked:   make(chan map[*attempt]checkResult, 1),
 		responses: make(chan func()),
 		values:    context.WithoutCancel(ctx),
 		timer:     time.NewTimer(time.Hour),
@@ -110,8 +110,8 @@ func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers 
 			apply()
 		case <-polls.C:
 			e.poll(time.Now())
-		case ended := <-e.checked:
-			e.finishCheck(ended)
+		case results := <-e.checked:
+			e.finishCheck(results)
 		case <-e.timer.C:
 			e.wakeAt = time.Time{}
 			e.tick(time.Now())
@@ -174,7 +174,7 @@ func (e *engine) advance(now time.Time) {
 		e.phase, length = flushing, workerTimeout
 		for a := range e.running {
 			e.warn(a, "abandoning a handler that ignores its context", ErrShutdown)
-			e.report(a, incompletion(a.task.lease(), Release(0)))
+			e.release(a)
 		}
 		clear(e.running)
 	case flushing:
@@ -194,7 +194,7 @@ func (e *engine) releaseWaiting(now time.Time) {
 			return false
 		}
 		e.prefetch.size = 0
-		e.report(a, incompletion(a.task.lease(), Release(0)))
+		e.release(a)
 		return true
 	})
 }
@@ -204,7 +204,7 @@ func (e *engine) startHandlers() {
 		a := e.waiting[0]
 		e.waiting[0], e.waiting = nil, e.waiting[1:]
 		if e.pauses.hold(a) {
-			e.report(a, incompletion(a.task.lease(), Release(0)))
+			e.release(a)
 			continue
 		}
 		e.running[a] = struct{}{}

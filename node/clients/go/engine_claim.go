@@ -72,7 +72,7 @@ func (e *engine) claim(options ClaimOptions) ([]TaskInfo, error) {
 			e.health.confirm(time.Now())
 			return tasks, nil
 		}
-		if !isTransient(err) && ctx.Err() == nil {
+		if !isWorthRepeating(err) && ctx.Err() == nil {
 			return nil, err
 		}
 		inDoubt = inDoubt || errors.Is(err, ErrOutcomeUnknown)

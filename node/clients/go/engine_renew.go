@@ -95,7 +95,7 @@ func (e *engine) renew(sent time.Time, batch []*attempt) {
 				if i < len(results) {
 					result, err = results[i], itemError(results[i].Error)
 				}
-				if !isTransient(err) {
+				if !isWorthRepeating(err) {
 					// Progress that the store rejects is dropped, or it would cost the lease.
 					a.saved = reports[i]
 				}

@@ -27,6 +27,9 @@ func (e *engine) report(a *attempt, outcome v1.Settle) {
 	e.outcomes = append(e.outcomes, settlement{outcome, a})
 }
 
+// release returns a task to its queue at once, without using an attempt.
+func (e *engine) release(a *attempt) { e.report(a, incompletion(a.task.lease(), Release(0))) }
+
 func (e *engine) startSettle() {
 	if e.settling || len(e.outcomes) == 0 {
 		return
@@ -67,7 +70,7 @@ func (e *engine) settle(batch []settlement) {
 		case e.requests.Err() != nil:
 			e.log.Error("taskstore: gave up settling tasks; they will run again", "tasks", len(batch), "error", err)
 			return
-		case isTransient(err):
+		case isWorthRepeating(err):
 			e.log.Warn("taskstore: failed to settle tasks", "tasks", len(batch), "error", err)
 		case len(batch) == 1:
 			e.rejected(batch[0], err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 )
@@ -114,4 +115,48 @@ func TestBusyWorkerStaysHealthyWithoutRequests(t *testing.T) {
 	try(numbers.Create(ctx, s, 1, Options{})).or(t)
 	later := receive(ctx, t, started).Add(maxSilence)
 	until(ctx, t, func() bool { return w.health.check(later) == nil })
+}
+
+func TestOptionalPayloadIsNil(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	type options struct{ Days int }
+	queue := NewQueue[*options, bool]("q")
+	w := NewWorker(s, WorkerConfig{})
+	queue.Handle(w, func(_ context.Context, task *Task[*options]) (bool, error) { return task.Payload == nil, nil })
+	start(ctx, t, w)
+	try(NewQueue[[]byte, bool]("q").Create(ctx, s, nil, Options{ID: "a", MaxAttempts: 1})).or(t)
+	if !try(queue.Result(ctx, s, "a")).or(t) {
+		t.Error("the payload is not nil")
+	}
+}
+
+func TestLeaseCheckReleasesPrefetchedTasksThatMustNotStart(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	for id, group := range map[string]string{"running": "acme", "paused": "acme", "cancelled": "", "other": "globex"} {
+		try(numbers.Create(ctx, s, 1, Options{ID: id, Group: group, Lease: time.Hour})).or(t)
+	}
+	// The test takes the place of the engine's loop, in which a prefetched task waits for a second at most.
+	e := &engine{
+		store: s, requests: ctx, health: &health{}, timer: time.NewTimer(time.Hour),
+		checked: make(chan map[*attempt]checkResult, 1), running: map[*attempt]struct{}{},
+	}
+	now := time.Now()
+	for _, task := range try(s.Claim(ctx, ClaimOptions{Queues: []string{numbers.Name()}, MaxTasks: 4})).or(t) {
+		if task.ID == "running" {
+			e.running[newAttempt(task, now, now.Add(-2*pollInterval))] = struct{}{}
+		} else {
+			e.waiting = append(e.waiting, newAttempt(task, now, now))
+		}
+	}
+	try(s.PauseGroup(ctx, numbers.Name(), "acme", time.Hour)).or(t)
+	ok(t, s.Cancel(ctx, "cancelled"))
+	// A check that fails is repeated by the next poll.
+	until(ctx, t, func() bool {
+		e.poll(now)
+		e.finishCheck(receive(ctx, t, e.checked))
+		return len(e.outcomes) > 0
+	})
+	released := readAll(e.outcomes, func(s *settlement) string { return s.Release.ID })
+	slices.Sort(released)
+	equal(t, fmt.Sprint(released, len(e.waiting), len(e.running)), "[cancelled paused] 1 1")
 }

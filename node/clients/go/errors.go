@@ -67,6 +67,8 @@ type Error struct {
 	Found []Record
 
 	cause error
+	// Whether the member does not know this client's version of the API.
+	storeTooOld bool
 }
 
 func errorf(reason, format string, args ...any) *Error {
@@ -89,13 +91,19 @@ func (e *Error) Is(target error) bool { return classes[e.Reason] == target }
 func (e *Error) Unwrap() error { return e.cause }
 
 func hasReason(err error, reason string) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Reason == reason
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Reason == reason
 }
 
 // isTransient reports whether the same request may succeed later.
 func isTransient(err error) bool {
 	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)
+}
+
+// isWorthRepeating is isTransient for a worker, which also waits for a member that is too old to be upgraded.
+func isWorthRepeating(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.storeTooOld || isTransient(err)
 }
 
 // isLeaseLost reports whether someone else may hold the lease now.

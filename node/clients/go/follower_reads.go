@@ -31,8 +31,7 @@ func (c *cluster) minRevision(reads consistency) *uint64 {
 	if reads == linearizable {
 		return nil
 	}
-	revision := c.revision.Load()
-	return &revision
+	return new(c.revision.Load())
 }
 
 // recordRevision returns the highest revision of records that a response shows, or 0.

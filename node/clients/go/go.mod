@@ -1,3 +1,3 @@
 module taskstore.dev/go
 
-go 1.24
+go 1.27

@@ -97,7 +97,7 @@ func (l *lock) acquire(ctx context.Context, acquire Acquire, wait time.Duration)
 func (l *lock) renew(ctx context.Context, timeout time.Duration) error {
 	sent := time.Now()
 	r := post(recordPath(l.lease.Key)+":extend", &v1.ExtendRequest{
-		Lease: v1.Lease{LeaseToken: l.lease.Token}, LeaseMs: v1.Duration(l.duration),
+		LeaseToken: l.lease.Token, LeaseMs: v1.Duration(l.duration),
 	})
 	r.timeout = timeout
 	err := l.store.transport.send(ctx, r, &struct{}{})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log"
 	"log/slog"
 	"os"
@@ -150,4 +151,11 @@ func receive[T any](ctx context.Context, t *testing.T, from <-chan T) (value T) 
 		t.Fatal("timed out")
 	}
 	return value
+}
+
+func firstError[T any](items iter.Seq2[T, error]) error {
+	for _, err := range items {
+		return err
+	}
+	return nil
 }

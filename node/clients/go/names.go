@@ -28,6 +28,7 @@ func storeError(reason, detail string) *Error {
 			return parts[1] + formatMs(field, parts[2]) + parts[3]
 		})
 	}
+	bound = strings.Replace(bound, "null restores", "Reset restores", 1)
 	detail = wordPattern.ReplaceAllStringFunc(path+" "+bound, v1.OptionName)
 	return &Error{Reason: reason, Detail: detail + " (API field " + field + ")"}
 }
@@ -35,7 +36,7 @@ func storeError(reason, detail string) *Error {
 // formatMs formats a number in a message about a time or duration.
 func formatMs(field, number string) string {
 	ms, err := strconv.ParseInt(number, 10, 64)
-	isTime := field == "not_before_ms" || field == "start_by_ms"
+	isTime := field == "not_before_ms" || field == "expires_ms"
 	switch {
 	case err != nil || isTime && ms < minTimeMs:
 		return number
@@ -43,12 +44,4 @@ func formatMs(field, number string) string {
 		return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 	}
 	return (time.Duration(ms) * time.Millisecond).String()
-}
-
-// inEarlierNames rewords a storeError for the caller of a deprecated method.
-func inEarlierNames(err error) error {
-	if e, ok := err.(*Error); ok && e.Reason == "INVALID_FIELD" {
-		e.Detail = wordPattern.ReplaceAllStringFunc(e.Detail, v1.EarlierName)
-	}
-	return err
 }

@@ -25,10 +25,9 @@ type NamespaceUsage struct {
 	FullMessage string
 }
 
-// Namespaces lists the namespaces in which the caller may read something. It requires feature level 7. An error ends
-// the sequence.
+// Namespaces lists the namespaces in which the caller may read something. An error ends the sequence.
 func (s *Store) Namespaces(ctx context.Context) iter.Seq2[ListedNamespace, error] {
-	return paginate(ctx, s, namespacesPath, nil, func(page *v1.ListNamespacesResponse) ([]ListedNamespace, string) {
+	return s.paginate(ctx, namespacesPath, nil, func(page *v1.ListNamespacesResponse) ([]ListedNamespace, string) {
 		return readAll(page.Namespaces, readListedNamespace), page.NextPageToken
 	})
 }

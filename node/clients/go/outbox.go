@@ -59,6 +59,8 @@ func CreateTx[P, R, T any](
 
 // outboxRow keeps a JSON payload readable where that is lossless, and otherwise uses Base64.
 func outboxRow(task v1.NewTask, isJSON bool) (string, error) {
+	// The table's trigger does not know delay_ms, and the delay must not start only when the relay gets to the row.
+	task.NotBeforeMs, task.DelayMs = v1.Time(startTime(&task)), 0
 	row := struct {
 		v1.NewTask
 		JSON json.RawMessage `json:"json,omitzero"`

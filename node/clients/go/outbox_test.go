@@ -57,12 +57,13 @@ func TestOutboxRejectsWhatTheStoreRejects(t *testing.T) {
 		"group":         {{Group: long}},
 		"unique_key":    {{UniqueKey: long}, {Replace: true}},
 		"labels":        {{Labels: []string{""}}, {Labels: []string{"a,b"}}, {Labels: strings.Split("123456789", "")}},
-		"priority":      {{Priority: 10}, {Priority: -1}},
-		"attempts_max":  {{MaxAttempts: 1001}},
+		"priority":      {{Priority: new(10)}, {Priority: new(-1)}},
+		"max_attempts":  {{MaxAttempts: 1001}},
 		"lease_ms":      {{Lease: 99 * time.Millisecond}, {Lease: 25 * time.Hour}},
-		"run_ms_max":    {{Timeout: -1}},
-		"not_before_ms": {{Delay: maxDelay + time.Hour}, {NotBefore: time.UnixMilli(minTimeMs - 1)}},
-		"start_by_ms":   {{Delay: time.Hour, StartBy: time.Now()}},
+		"timeout_ms":    {{Timeout: -1}},
+		"not_before_ms": {{NotBefore: time.UnixMilli(minTimeMs - 1)}},
+		"delay_ms":      {{Delay: maxDelay + time.Hour}, {Delay: time.Hour, NotBefore: time.Now()}},
+		"expires_ms":    {{Delay: time.Hour, ExpiresAt: time.Now()}},
 		"tracestate":    {{Tracestate: strings.Repeat("x", 4097)}},
 		"parent":        {{ID: "a", Parent: "a"}},
 	} {
@@ -78,4 +79,15 @@ func TestOutboxReportsABadTableAndTheDriversError(t *testing.T) {
 		_, err := CreateTx(t.Context(), NewRecorder(Config{OutboxTable: table}).Store, exec, numbers, 1, Options{})
 		is(t, err, want)
 	}
+}
+
+func TestOutboxRowHasItsDelayAsATime(t *testing.T) {
+	var got statement
+	earliest := time.Now().Add(time.Hour).UnixMilli()
+	try(CreateTx(t.Context(), NewRecorder(Config{}).Store, got.exec, numbers, 1, Options{Delay: time.Hour})).or(t)
+	var row struct {
+		NotBefore int64 `json:"not_before_ms"`
+	}
+	ok(t, json.Unmarshal([]byte(got.task), &row))
+	equal(t, row.NotBefore >= earliest && !strings.Contains(got.task, "delay_ms"), true)
 }

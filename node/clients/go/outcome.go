@@ -16,8 +16,7 @@ func Discard(err error) error { return &failError{err: err, discard: true} }
 
 // RetryAfter returns an error that fails the attempt, and replaces the queue's backoff with this delay.
 func RetryAfter(err error, delay time.Duration) error {
-	retryAfter := v1.Duration(max(delay, 0))
-	return &failError{err: err, retryAfter: &retryAfter}
+	return &failError{err: err, retryAfter: new(v1.Duration(max(delay, 0)))}
 }
 
 // Release returns an error that puts the task back into its queue after the delay, without using an attempt (a snooze).
@@ -64,16 +63,56 @@ func completion(lease v1.Lease, result any) (v1.Settle, error) {
 
 // incompletion returns the settle for an error.
 func incompletion(lease v1.Lease, err error) v1.Settle {
-	if release := (releaseError{}); errors.As(err, &release) {
+	failure, release := directives(err)
+	if failure == nil && release != nil {
 		return v1.Settle{Release: &v1.ReleaseRequest{
 			Lease: lease, DelayMs: v1.Duration(release.delay), PauseGroup: release.pauseGroup, Unhandled: release.unhandled,
 		}}
 	}
 	fail := &v1.FailRequest{Lease: lease, Error: truncate(err.Error(), maxErrorBytes)}
-	if options := (*failError)(nil); errors.As(err, &options) {
-		fail.RetryAfterMs, fail.Discard = options.retryAfter, options.discard
+	if failure != nil {
+		fail.RetryAfterMs, fail.Discard = failure.retryAfter, failure.discard
 	}
 	return v1.Settle{Fail: fail}
+}
+
+// directives returns the failure and the release that an error asks for, if any. A wrapper overrides what it wraps.
+// Among joined errors, whatever their order, a discard wins over a retry, and a longer delay over a shorter one.
+func directives(err error) (failure *failError, release *releaseError) {
+	switch err := err.(type) {
+	case *failError:
+		return err, nil
+	case releaseError:
+		return nil, &err
+	case interface {
+		error
+		As(any) bool
+	}:
+		// Some libraries' joined errors show their parts only this way.
+		failure, _ = errors.AsType[*failError](err)
+		if found, ok := errors.AsType[releaseError](err); ok {
+			release = &found
+		}
+	case interface{ Unwrap() error }:
+		return directives(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, part := range err.Unwrap() {
+			f, r := directives(part)
+			if failure == nil || f != nil && f.outranks(failure) {
+				failure = f
+			}
+			if release == nil {
+				release = r
+			} else if r != nil {
+				release.delay, release.pauseGroup = max(release.delay, r.delay), release.pauseGroup || r.pauseGroup
+			}
+		}
+	}
+	return failure, release
+}
+
+func (e *failError) outranks(other *failError) bool {
+	return !other.discard && (e.discard || orZero(e.retryAfter) > orZero(other.retryAfter))
 }
 
 func settleSize(settle *v1.Settle) int {

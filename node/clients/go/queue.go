@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"reflect"
 	"slices"
 	"time"
@@ -12,7 +13,8 @@ import (
 // Queue names a queue whose tasks have payloads of type P and results of type R. Declare it once, in a package that
 // producers and workers both import.
 //
-// A []byte is stored as it is, struct{} as nothing, and any other type as JSON.
+// A []byte is stored as it is, struct{} as nothing, and any other type as JSON. In an any, a number is a float64,
+// except that an integer of 2⁵³ or more is a json.Number, which keeps every digit.
 type Queue[P, R any] struct {
 	name string
 	// A pointer keeps queues comparable.
@@ -25,12 +27,20 @@ func NewQueue[P, R any](name string) Queue[P, R] { return Queue[P, R]{name: name
 // Name returns the queue's name.
 func (q Queue[P, R]) Name() string { return q.name }
 
-// WithDefaults returns the queue with these default options, in place of any earlier ones. The non-zero options of a
-// call override them. A default Kind also selects the tasks for [Queue.Handle].
+// WithDefaults returns the queue with these default options, in place of any earlier ones. The options that a call
+// sets override them. A default Kind also selects the tasks for [Queue.Handle], [Queue.Tasks] and [Queue.Act].
 func (q Queue[P, R]) WithDefaults(defaults Options) Queue[P, R] {
-	defaults.Labels = slices.Clone(defaults.Labels)
-	q.defaults = &defaults
+	q.defaults = new(defaults.clone())
 	return q
+}
+
+// clone returns options that share no memory with these.
+func (o Options) clone() Options {
+	o.Labels = slices.Clone(o.Labels)
+	if o.Priority != nil {
+		o.Priority = new(*o.Priority)
+	}
+	return o
 }
 
 // fill replaces zero options with the defaults.
@@ -41,9 +51,6 @@ func (q Queue[P, R]) fill(options Options) Options {
 	filled := *q.defaults
 	if options.Delay != 0 || !options.NotBefore.IsZero() {
 		filled.Delay, filled.NotBefore = 0, time.Time{}
-	}
-	if !options.ExpiresAt.IsZero() || !options.StartBy.IsZero() {
-		filled.ExpiresAt, filled.StartBy = time.Time{}, time.Time{}
 	}
 	from, to := reflect.ValueOf(options), reflect.ValueOf(&filled).Elem()
 	for i := range from.NumField() {
@@ -108,6 +115,34 @@ func (q Queue[P, R]) Result(ctx context.Context, s *Store, id string) (R, error)
 			return q.DecodeResult(task)
 		}
 	}
+}
+
+// Tasks is [Store.Tasks] for this queue, and for its default Kind if it has one.
+func (q Queue[P, R]) Tasks(ctx context.Context, s *Store, options ListOptions) iter.Seq2[TaskInfo, error] {
+	var err error
+	if options.Kind, err = q.selectKind(options.Kind); err != nil {
+		return failedList[TaskInfo](err)
+	}
+	return s.Tasks(ctx, q.name, options)
+}
+
+// Act is [Store.Act] for this queue, and for its default Kind if it has one. The filter needs no Queue.
+func (q Queue[P, R]) Act(ctx context.Context, s *Store, action Action, filter Filter) (_ int, err error) {
+	if filter.Queue = cmp.Or(filter.Queue, q.name); filter.Queue != q.name {
+		return 0, invalid("Queue must be omitted or %q, got %q", q.name, filter.Queue)
+	}
+	if filter.Kind, err = q.selectKind(filter.Kind); err != nil {
+		return 0, err
+	}
+	return s.Act(ctx, action, filter)
+}
+
+// selectKind returns the kind for a filter, which cannot reach beyond the queue's own.
+func (q Queue[P, R]) selectKind(given *string) (*string, error) {
+	if given != nil && !q.matches(q.name, *given) {
+		return nil, invalid("Kind must be omitted or %q, got %q", q.kind(), *given)
+	}
+	return cmp.Or(given, unlessZero(q.kind())), nil
 }
 
 // Decode returns a task with its payload decoded.

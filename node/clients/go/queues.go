@@ -2,9 +2,7 @@ package taskstore
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
-	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -16,92 +14,39 @@ func queuePath(queue string) string { return "/queues/" + escape(queue) }
 
 // Queue returns a queue's settings and task counts. One that does not exist is reported as empty.
 func (s *Store) Queue(ctx context.Context, queue string) (QueueInfo, error) {
-	return fetch(ctx, s, get(queuePath(queue), nil), readQueueInfo)
-}
-
-// Config returns the queue's settings.
-func (q QueueInfo) Config() QueueConfig {
-	wire := q.Settings.wire()
-	return readQueueConfig(&wire)
+	return s.fetch(ctx, get(queuePath(queue), nil), readQueueInfo)
 }
 
 // Stats returns a queue's task counts.
 func (s *Store) Stats(ctx context.Context, queue string) (QueueStats, error) {
-	return fetch(ctx, s, get(queuePath(queue)+"/stats", nil), readQueueStats)
+	return s.fetch(ctx, get(queuePath(queue)+"/stats", nil), readQueueStats)
 }
 
 // Queues lists the queues with this name prefix, sorted by name. An error ends the sequence.
 func (s *Store) Queues(ctx context.Context, prefix string) iter.Seq2[ListedQueue, error] {
 	query := url.Values{"prefix": {prefix}}
-	return paginate(ctx, s, "/queues", query, func(page *v1.ListQueuesResponse) ([]ListedQueue, string) {
+	return s.paginate(ctx, "/queues", query, func(page *v1.ListQueuesResponse) ([]ListedQueue, string) {
 		return readAll(page.Queues, readListedQueue), page.NextPageToken
 	})
 }
 
-// ConfigureQueue reads a queue's settings, lets update change them, and writes them back. Settings that are newer than
-// this client are kept. It is not atomic: of two concurrent updates, one may undo the other.
-func (s *Store) ConfigureQueue(ctx context.Context, queue string, update func(*QueueConfig)) (QueueInfo, error) {
-	return s.updateQueue(ctx, queue, func(rules *v1.QueueRules) v1.QueueRules {
-		config := readQueueConfig(rules)
-		update(&config)
-		return config.wire()
-	})
-}
-
-// SetQueue is [Store.ConfigureQueue] with the earlier names of the settings.
-//
-// Deprecated: Use [Store.ConfigureQueue].
-func (s *Store) SetQueue(ctx context.Context, queue string, update func(*QueueSettings)) (QueueInfo, error) {
-	info, err := s.updateQueue(ctx, queue, func(rules *v1.QueueRules) v1.QueueRules {
-		settings := readQueueSettings(rules)
-		update(&settings)
-		return settings.wire()
-	})
-	return info, inEarlierNames(err)
-}
-
-func (s *Store) updateQueue(ctx context.Context, queue string, update func(*v1.QueueRules) v1.QueueRules) (QueueInfo, error) {
-	found, err := call[struct{ Rules object }](ctx, s, get(queuePath(queue), nil))
+// ConfigureQueue changes some of a queue's settings atomically, and keeps the others.
+func (s *Store) ConfigureQueue(ctx context.Context, queue string, update QueueUpdate) (QueueInfo, error) {
+	settings, err := update.wire()
 	if err != nil {
 		return QueueInfo{}, err
 	}
-	var before v1.QueueRules
-	if err := recode(found.Rules, &before); err != nil {
-		return QueueInfo{}, err
-	}
-	after := update(&before)
-	// Zero values are omitted from JSON, so the old values must be removed rather than overwritten.
-	var old object
-	if err := recode(before, &old); err != nil {
-		return QueueInfo{}, err
-	}
-	maps.DeleteFunc(found.Rules, func(name string, _ json.RawMessage) bool { return old[name] != nil })
-	if err := recode(after, &found.Rules); err != nil {
-		return QueueInfo{}, err
-	}
-	return fetch(ctx, s, request{method: http.MethodPut, path: queuePath(queue), body: found.Rules}, readQueueInfo)
-}
-
-// An object is a JSON object that keeps the fields which this client does not know.
-type object map[string]json.RawMessage
-
-// recode converts a value through its JSON form.
-func recode(from, to any) error {
-	data, err := json.Marshal(from)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(data, to)
+	return s.fetch(ctx, request{method: http.MethodPatch, path: queuePath(queue), body: settings}, readQueueInfo)
 }
 
 // Pause stops the delivery of a queue's tasks. Running tasks continue, and new ones are accepted.
 func (s *Store) Pause(ctx context.Context, queue string) (QueueInfo, error) {
-	return fetch(ctx, s, post(queuePath(queue)+":pause", struct{}{}), readQueueInfo)
+	return s.fetch(ctx, post(queuePath(queue)+":pause", struct{}{}), readQueueInfo)
 }
 
 // Resume resumes a paused queue.
 func (s *Store) Resume(ctx context.Context, queue string) (QueueInfo, error) {
-	return fetch(ctx, s, post(queuePath(queue)+":resume", struct{}{}), readQueueInfo)
+	return s.fetch(ctx, post(queuePath(queue)+":resume", struct{}{}), readQueueInfo)
 }
 
 // DeleteQueueOptions say what [Store.DeleteQueue] may delete.
@@ -118,14 +63,14 @@ func (s *Store) DeleteQueue(ctx context.Context, queue string, options DeleteQue
 		r.query = url.Values{"with_tasks": {"true"}}
 	}
 	for previous := uint64(math.MaxUint64); ; {
-		info, err := fetch(ctx, s, r, readQueueInfo)
+		info, err := s.fetch(ctx, r, readQueueInfo)
 		if err != nil {
 			return err
 		}
 		n := info.Stats
 		left := n.Pending + n.Scheduled + n.Available + n.Running + n.Retryable + n.Completed + n.Discarded + n.Cancelled
 		// The store clears the settings last, so they can outlive the last task.
-		if left == 0 && !info.Paused && info.Config() == (QueueConfig{}) {
+		if left == 0 && !info.Paused && info.Settings == (QueueConfig{}) {
 			return nil
 		}
 		if left >= previous {

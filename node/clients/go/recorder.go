@@ -1,12 +1,15 @@
 package taskstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -20,17 +23,21 @@ var errRecorder = fmt.Errorf("taskstore: a Recorder only creates, completes and 
 
 // Recorder captures what a producer creates, for tests. See [Queue.Recorded] and [Recorder.RunAll].
 type Recorder struct {
-	// Store validates and records new tasks. Only [Store.EnsureWorkflow] deduplicates them. It also reads tasks and
-	// workflows, and runs transactions that create or complete tasks. It accepts queue settings and group limits, but
+	// Store validates and records new tasks, and deduplicates them by id, but not by unique key. It also reads tasks and
+	// workflows, and runs transactions that create or complete tasks. It keeps queue settings and group limits, but
 	// enforces none, and a queue's counts stay 0. Its other calls return [errors.ErrUnsupported].
 	Store *Store
 
-	mu       sync.Mutex
-	tasks    []*recorded
-	settings map[string]any
-	// Held by writeOnce from its check until its write.
-	once sync.Mutex
+	mu    sync.Mutex
+	tasks []*recorded
+	byID  map[string]*recorded
+	// The ids of the transactions that have committed.
+	written  map[string]bool
+	settings map[settingsKey]patch
 }
+
+// A settingsKey has no group for the settings of the queue itself.
+type settingsKey struct{ path, group string }
 
 type recorded struct {
 	v1.Task
@@ -41,7 +48,10 @@ func (t *recorded) finished() bool { return State(t.State).Finished() }
 
 // NewRecorder returns an empty recorder. It ignores the connection settings.
 func NewRecorder(config Config) *Recorder {
-	r := &Recorder{Store: newStore(config.withDefaults(), &cluster{}, 0), settings: map[string]any{}}
+	r := &Recorder{
+		Store: newStore(config.withDefaults(), &cluster{}, 0),
+		byID:  map[string]*recorded{}, written: map[string]bool{}, settings: map[settingsKey]patch{},
+	}
 	r.Store.recorder, r.Store.transport.recorder = r, r
 	return r
 }
@@ -52,21 +62,48 @@ func (r *Recorder) record(queue string, task v1.NewTask) (Created, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.add(queue, task)
-	return Created{ID: task.ID}, nil
+	switch found := r.byID[task.ID]; {
+	case found == nil:
+		r.add(queue, task)
+		return Created{ID: task.ID}, nil
+	case found.Queue != queue || !isSameTask(found.created, task):
+		return Created{}, duplicate(task.ID)
+	case found.finished() && State(found.State) != StateCompleted:
+		return Created{}, errorf("TASK_"+string(found.State), "task %s already exists, and is %s", task.ID, found.State)
+	}
+	return Created{ID: task.ID, Existed: true}, nil
+}
+
+// isSameTask reports whether a create repeats an earlier one. Its delay and trace context may differ.
+func isSameTask(first, again v1.NewTask) bool {
+	if again.DelayMs != 0 {
+		again.DelayMs, again.NotBeforeMs = first.DelayMs, first.NotBeforeMs
+	}
+	again.Traceparent, again.Tracestate = first.Traceparent, first.Tracestate
+	// Both are valid. Unlike the structs, their JSON ignores time zones.
+	a, _ := marshalMessage(first)
+	b, _ := marshalMessage(again)
+	return bytes.Equal(a, b)
+}
+
+func duplicate(id string) error {
+	err := errorf("DUPLICATE", "a task with id %s already exists", id)
+	err.Facts = map[string]any{"id": id}
+	return err
 }
 
 func (r *Recorder) add(queue string, task v1.NewTask) {
 	task.Payload, task.Labels = slices.Clone(task.Payload), slices.Clone(task.Labels)
-	r.tasks = append(r.tasks, &recorded{v1.Task{
+	r.byID[task.ID] = &recorded{v1.Task{
 		ID: task.ID, Queue: queue, Kind: task.Kind, Payload: task.Payload, ContentType: task.ContentType,
 		Group: task.Group, Labels: task.Labels, Parent: task.Parent, NeedsSuccess: task.NeedsSuccess,
 		Cleanup: task.Cleanup, WaitsWith: task.WaitsWith, State: v1.Enum(StateAvailable),
-	}, task})
+	}, task}
+	r.tasks = append(r.tasks, r.byID[task.ID])
 }
 
-// Recorded returns the queue's tasks in creation order: those of its default Kind, if it has one. A Delay appears as
-// NotBefore. It panics if a payload is not a valid P.
+// Recorded returns the queue's tasks in creation order: those of its default Kind, if it has one. It panics if a
+// payload is not a valid P.
 func (q Queue[P, R]) Recorded(r *Recorder) (tasks []NewTask[P]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -151,8 +188,8 @@ func (r *Recorder) children(parent *v1.Task) (children []v1.Task) {
 }
 
 func (r *Recorder) find(id string) (*recorded, error) {
-	if i := slices.IndexFunc(r.tasks, func(task *recorded) bool { return task.ID == id }); i >= 0 {
-		return r.tasks[i], nil
+	if task := r.byID[id]; task != nil {
+		return task, nil
 	}
 	return nil, errorf("TASK_NOT_FOUND", "task %s not found", id)
 }
@@ -163,13 +200,15 @@ func (r *Recorder) respond(request request, out any) error {
 	defer r.mu.Unlock()
 	id, _ := url.PathUnescape(request.path[strings.LastIndex(request.path, "/")+1:])
 	if request.path == queuePath(id) && request.method != http.MethodDelete {
-		if request.method == http.MethodPut {
-			r.settings[id] = request.body
-		}
-		return recode(map[string]any{"queue": id, "rules": r.settings[id]}, out)
+		update, _ := request.body.(patch)
+		return r.configure(settingsKey{request.path, ""}, update, map[string]any{"queue": id}, out)
 	}
-	if set, ok := request.body.(*v1.SetGroupRequest); ok {
-		return recode(set, out)
+	if update, ok := request.body.(groupPatch); ok {
+		if update.Group == "" {
+			return invalid("group must not be empty")
+		}
+		key := settingsKey{request.path, update.Group}
+		return r.configure(key, update.Settings, map[string]any{"group": update.Group}, out)
 	}
 	task, err := r.find(id)
 	switch out := out.(type) {
@@ -193,20 +232,32 @@ func (r *Recorder) respond(request request, out any) error {
 	return errRecorder
 }
 
-// writeOnce runs the transaction that creates the steps, unless one of them is recorded.
-func (r *Recorder) writeOnce(ctx context.Context, steps Steps, transaction Transaction) (err error) {
-	r.once.Lock()
-	defer r.once.Unlock()
-	r.mu.Lock()
-	exists := slices.ContainsFunc(r.tasks, func(task *recorded) bool { return steps.has(task.ID) })
-	r.mu.Unlock()
-	if !exists {
-		err = r.Store.writeSteps(ctx, steps, transaction)
+// configure applies a merge patch as the store does, and responds with the given fields and the settings.
+func (r *Recorder) configure(key settingsKey, update patch, response map[string]any, out any) error {
+	periods := map[Setting]Setting{SettingRateLimit: SettingRatePeriod, SettingGroupRateLimit: SettingGroupRatePeriod}
+	settings := patch{}
+	maps.Copy(settings, r.settings[key])
+	for name, value := range update {
+		if _, isFlag := value.(bool); value == nil {
+			delete(settings, periods[name])
+		} else if !isFlag && reflect.ValueOf(value).IsZero() {
+			return invalid("%s must not be 0; null restores the default", name)
+		}
 	}
-	return err
+	maps.Copy(settings, update)
+	response["settings"] = settings
+	data, err := marshalMessage(response)
+	if err != nil {
+		return err
+	}
+	r.settings[key] = settings
+	return unmarshalMessage(data, out)
 }
 
 func (r *Recorder) write(request *v1.WriteRequest) error {
+	if r.written[request.RequestID] {
+		return nil
+	}
 	if slices.ContainsFunc(request.Conditions, func(c v1.Condition) bool { return c.Record != nil }) {
 		return errRecorder
 	}
@@ -215,10 +266,14 @@ func (r *Recorder) write(request *v1.WriteRequest) error {
 			if err := validate(effect.Create.Queue, effect.Create.Task); err != nil {
 				return err
 			}
+			if id := effect.Create.Task.ID; r.byID[id] != nil {
+				return duplicate(id)
+			}
 		} else if effect.Settle == nil || effect.Settle.Complete == nil {
 			return errRecorder
 		}
 	}
+	r.written[request.RequestID] = true
 	for _, effect := range request.Effects {
 		if effect.Create != nil {
 			r.add(effect.Create.Queue, *effect.Create.Task)

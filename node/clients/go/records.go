@@ -12,7 +12,7 @@ import (
 
 const recordsPath = "/records"
 
-// Decode parses the record's value as JSON. An empty value leaves the target unchanged.
+// Decode parses the record's value as JSON, as a [Queue] does. An empty value leaves the target unchanged.
 func (r Record) Decode(target any) error { return decode(r.Value, target) }
 
 // Record returns a record. If there is none, it returns [ErrNotFound] and a revision of 0. Concurrent calls share
@@ -39,7 +39,7 @@ func (s *Store) RecordsBackward(ctx context.Context, prefix string) iter.Seq2[Re
 }
 
 func (s *Store) records(ctx context.Context, query url.Values) iter.Seq2[Record, error] {
-	return paginate(ctx, s, recordsPath, query, func(page *v1.ListRecordsResponse) ([]Record, string) {
+	return s.paginate(ctx, recordsPath, query, func(page *v1.ListRecordsResponse) ([]Record, string) {
 		return readAll(page.Records, readRecord), page.NextPageToken
 	})
 }
@@ -78,7 +78,8 @@ type Position struct {
 
 // Position returns the current position, for [Store.Changes]. Call it before reading the records.
 func (s *Store) Position(ctx context.Context, prefix string) (Position, error) {
-	page, err := call[v1.ListRecordsResponse](ctx, s, get(recordsPath, url.Values{"prefix": {prefix}, "page_size": {"1"}}))
+	query := url.Values{"prefix": {prefix}, "page_size": {"1"}}
+	page, err := s.call[v1.ListRecordsResponse](ctx, get(recordsPath, query))
 	if err != nil {
 		return Position{}, err
 	}
@@ -91,7 +92,7 @@ func (s *Store) Changes(ctx context.Context, after Position, wait time.Duration)
 	body := v1.ChangesRequest{Prefix: after.Prefix, AfterRevision: after.Revision, AfterKey: after.Key}
 	r := post("/records:changes", &body)
 	r.readOnly, r.wait, r.waitField = true, wait, &body.WaitMs
-	response, err := call[v1.ChangesResponse](ctx, s, r)
+	response, err := s.call[v1.ChangesResponse](ctx, r)
 	if err != nil {
 		return nil, after, err
 	}

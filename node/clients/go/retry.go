@@ -87,6 +87,11 @@ func rejection(url string, status int, header http.Header, body []byte) *failure
 		}
 	case "TOKEN_EXPIRED":
 		f.remedy = reloadToken
+	case "INVALID_FIELD":
+		// A store that knows the parameter, but serves another version, says so itself.
+		if problem["field"] == v1.VersionParameter && strings.Contains(detail, "is not a parameter") {
+			f.err.Detail, f.err.storeTooOld = "the store is older than this client library and must be upgraded", true
+		}
 	}
 	return f
 }
@@ -153,7 +158,7 @@ func (a *attempts) err(cause error) error {
 	// These errors say that the last attempt did nothing, but not what became of an earlier one. A delayed attempt
 	// can arrive once there is room.
 	lacksSpace := last.Reason == "DISK_HIGH_WATER" || last.Reason == "QUEUE_FULL"
-	if a.inDoubt && (isTransient(&last) || errors.Is(&last, ErrNotAllowed) || lacksSpace) {
+	if a.inDoubt && (isWorthRepeating(&last) || errors.Is(&last, ErrNotAllowed) || lacksSpace) {
 		last.Reason, last.Detail = outcomeUnknown(last.Reason, last.Detail)
 	}
 	return &last

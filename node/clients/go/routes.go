@@ -1,6 +1,7 @@
 package taskstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -32,19 +33,17 @@ func (r routes) find(task *TaskInfo, failUnknownKinds bool) handler {
 	err := fmt.Errorf("no handler for kind %q", task.Kind)
 	if waited := waitedForHandler(task, err.Error()); waited < unknownKindWait && !failUnknownKinds {
 		delay := min(max(waited/10, time.Second), time.Minute)
-		err = unknownKindError{err, releaseError{delay: delay, unhandled: task.Unhandled != nil}}
+		err = unknownKindError{err, releaseError{delay: delay, unhandled: true}}
 	}
 	return func(context.Context, *attempt) (any, error) { return nil, err }
 }
 
 func waitedForHandler(task *TaskInfo, message string) time.Duration {
-	switch {
-	case task.Unhandled == nil: // An older store does not keep track.
-		return min(time.Since(task.CreatedAt), time.Since(task.NotBefore))
-	case task.Attempts > 1 && task.Error == message: // Otherwise every attempt would wait for another hour.
+	// Otherwise every attempt would wait for another hour.
+	if task.Attempts > 1 && task.Error == message {
 		return unknownKindWait
 	}
-	return *task.Unhandled
+	return *cmp.Or(task.Unhandled, new(time.Duration))
 }
 
 // How long a task waits for a worker that knows its kind, before that counts as a failure.

@@ -2,7 +2,6 @@ package taskstore
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"net/http"
 	"time"
@@ -36,12 +35,12 @@ func readScheduleWithPayload(w *v1.Schedule) Schedule {
 
 // Schedule returns a schedule, or [ErrNotFound]. [Queue.SetSchedule] creates one.
 func (s *Store) Schedule(ctx context.Context, name string) (Schedule, error) {
-	return fetch(ctx, s, get(schedulePath(name), nil), readScheduleWithPayload)
+	return s.fetch(ctx, get(schedulePath(name), nil), readScheduleWithPayload)
 }
 
 // Schedules lists the schedules, sorted by name. An error ends the sequence.
 func (s *Store) Schedules(ctx context.Context) iter.Seq2[Schedule, error] {
-	return paginate(ctx, s, "/schedules", nil, func(page *v1.ListSchedulesResponse) ([]Schedule, string) {
+	return s.paginate(ctx, "/schedules", nil, func(page *v1.ListSchedulesResponse) ([]Schedule, string) {
 		return readAll(page.Schedules, readScheduleWithPayload), page.NextPageToken
 	})
 }
@@ -51,50 +50,26 @@ func (s *Store) setSchedule(ctx context.Context, name, queue string, payload any
 	if err != nil {
 		return Schedule{}, err
 	}
-	if !o.Paused {
-		found, err := s.Schedule(ctx, name)
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return Schedule{}, err
-		}
-		o.Paused = found.Paused
+	body := &v1.SetScheduleRequest{
+		Queue: queue, Cron: o.Cron, TimeZone: o.TimeZone, EveryMs: v1.Duration(o.Every), Task: &task,
+		Paused: unlessZero(o.Paused),
 	}
-	return s.putSchedule(ctx, name, &v1.SetScheduleRequest{
-		Queue: queue, Cron: o.Cron, TimeZone: o.TimeZone, EveryMs: v1.Duration(o.Every), Task: &task, Paused: o.Paused,
-	})
-}
-
-func (s *Store) putSchedule(ctx context.Context, name string, body any) (Schedule, error) {
-	return fetch(ctx, s, request{method: http.MethodPut, path: schedulePath(name), body: body}, readScheduleWithPayload)
+	return s.fetch(ctx, request{method: http.MethodPut, path: schedulePath(name), body: body}, readScheduleWithPayload)
 }
 
 // PauseSchedule pauses a schedule. Ticks missed while it is paused are skipped.
 func (s *Store) PauseSchedule(ctx context.Context, name string) (Schedule, error) {
-	return s.setPaused(ctx, name, true)
+	return s.fetch(ctx, post(schedulePath(name)+":pause", struct{}{}), readScheduleWithPayload)
 }
 
 // ResumeSchedule resumes a paused schedule.
 func (s *Store) ResumeSchedule(ctx context.Context, name string) (Schedule, error) {
-	return s.setPaused(ctx, name, false)
-}
-
-func (s *Store) setPaused(ctx context.Context, name string, paused bool) (Schedule, error) {
-	type schedule struct {
-		v1.SetScheduleRequest
-		Task object `json:"task"`
-	}
-	found, err := call[schedule](ctx, s, get(schedulePath(name), nil))
-	if err != nil {
-		return Schedule{}, err
-	}
-	// The path sets the names. A response has a JSON payload in two encodings, but a request allows only one.
-	found.Namespace, found.Name, found.Paused = "", "", paused
-	delete(found.Task, "json")
-	return s.putSchedule(ctx, name, found)
+	return s.fetch(ctx, post(schedulePath(name)+":resume", struct{}{}), readScheduleWithPayload)
 }
 
 // RunSchedule creates a schedule's task now, even if it is paused. The next tick is unaffected.
 func (s *Store) RunSchedule(ctx context.Context, name string) (Created, error) {
-	return fetch(ctx, s, post(schedulePath(name)+":run", &v1.RunScheduleRequest{ID: newID()}), readCreated)
+	return s.fetch(ctx, post(schedulePath(name)+":run", &v1.RunScheduleRequest{ID: newID()}), readCreated)
 }
 
 // DeleteSchedule deletes a schedule, if it exists. The tasks that it has created remain.

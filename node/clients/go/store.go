@@ -12,6 +12,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -33,6 +34,9 @@ type Store struct {
 
 // New checks the configuration and returns a client. It connects on first use.
 func New(config Config) (*Store, error) {
+	if err := config.checkEnvironment(); err != nil {
+		return nil, err
+	}
 	config = config.withDefaults()
 	members, err := config.members()
 	if err != nil {
@@ -57,7 +61,7 @@ func (s *Store) Close() {
 }
 
 // call sends a request and returns its response.
-func call[Response any](ctx context.Context, s *Store, r request) (*Response, error) {
+func (s *Store) call[Response any](ctx context.Context, r request) (*Response, error) {
 	var response Response
 	if err := s.transport.send(ctx, r, &response); err != nil {
 		return nil, err
@@ -66,8 +70,8 @@ func call[Response any](ctx context.Context, s *Store, r request) (*Response, er
 }
 
 // fetch is call for a response that has a public type.
-func fetch[Response, T any](ctx context.Context, s *Store, r request, read func(*Response) T) (T, error) {
-	response, err := call[Response](ctx, s, r)
+func (s *Store) fetch[Response, T any](ctx context.Context, r request, read func(*Response) T) (T, error) {
+	response, err := s.call[Response](ctx, r)
 	return read(response), err
 }
 
@@ -85,24 +89,22 @@ func escape(text string) string {
 }
 
 // paginate yields the items of a list, and requests each page when it is needed. An error ends the sequence.
-func paginate[Page, T any](
-	ctx context.Context, s *Store, path string, query url.Values, read func(*Page) (items []T, next string),
+func (s *Store) paginate[Page, T any](
+	ctx context.Context, path string, query url.Values, read func(*Page) (items []T, next string),
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		// Pages grow, so that a loop that stops early has not read much.
 		size, token := 100, ""
 		for {
 			paged := url.Values{"page_size": {strconv.Itoa(size)}}
-			for name, values := range query {
-				paged[name] = values
-			}
+			maps.Copy(paged, query)
 			if revision := s.transport.minRevision(s.reads); revision != nil && path == recordsPath {
 				paged.Set("min_revision", strconv.FormatUint(*revision, 10))
 			}
 			if token != "" {
 				paged.Set("page_token", token)
 			}
-			page, err := call[Page](ctx, s, get(path, paged))
+			page, err := s.call[Page](ctx, get(path, paged))
 			if err != nil {
 				yield(*new(T), err)
 				return

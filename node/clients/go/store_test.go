@@ -2,9 +2,10 @@ package taskstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -37,6 +38,14 @@ func TestTokenNeedsTLSOrLoopback(t *testing.T) {
 	}
 }
 
+func TestTokenFileMayHaveAByteOrderMark(t *testing.T) {
+	file := tokenFile{path: filepath.Join(t.TempDir(), "token")}
+	ok(t, os.WriteFile(file.path, []byte("\uFEFFsecret\r\n"), 0o600))
+	token, err := file.read()
+	equal(t, err, nil)
+	equal(t, token, "secret")
+}
+
 func TestBackoffStartsAfterEachMemberWasTried(t *testing.T) {
 	var history attempts
 	var pauses []time.Duration
@@ -67,36 +76,97 @@ func TestLargeRequestsBackOffLongerUnderOverload(t *testing.T) {
 func TestExtremeValuesDoNotFailAResponse(t *testing.T) {
 	var task v1.Task
 	const huge = "18446744073709551615"
-	ok(t, json.Unmarshal([]byte(`{"state": 99, "run_ms_max": `+huge+`, "start_by_ms": `+huge+`}`), &task))
+	ok(t, unmarshalMessage([]byte(`{"state": 99, "timeout_ms": `+huge+`, "expires_ms": `+huge+`}`), &task))
 	info := readTaskInfo(&task)
 	equal(t, info.State, "99")
-	equal(t, info.Timeout > 0 && info.StartBy.After(time.Now()), true)
+	equal(t, info.Timeout > 0 && info.ExpiresAt.After(time.Now()), true)
 }
 
-func TestSetQueueChangesResetsAndKeeps(t *testing.T) {
+func TestUnusualJSONPayloadsDoNotFailAResponse(t *testing.T) {
 	ctx, s := setUp(t, Config{})
-	try(s.SetQueue(ctx, "q", func(q *QueueSettings) { q.Concurrency, q.Retention = 5, time.Hour })).or(t)
-	info := try(s.SetQueue(ctx, "q", func(q *QueueSettings) { q.Concurrency, q.RateLimit = 0, 9 })).or(t)
-	equal(t, info.Settings, QueueSettings{Retention: time.Hour, RateLimit: 9})
+	queue := NewQueue[[]byte, int]("q")
+	for _, payload := range []string{`{"a": 1, "a": 2}`, `"\ud800"`} {
+		created := try(queue.Create(ctx, s, []byte(payload), Options{ContentType: jsonType})).or(t)
+		equal(t, string(try(s.Get(ctx, created.ID)).or(t).RawPayload), payload)
+	}
+}
+
+func TestConfigureQueueChangesResetsAndKeeps(t *testing.T) {
+	ctx, store := setUp(t, Config{})
+	for _, s := range []*Store{store, NewRecorder(Config{}).Store} {
+		configure := func(update QueueUpdate) (QueueConfig, error) {
+			info, err := s.ConfigureQueue(ctx, "q", update)
+			return info.Settings, err
+		}
+		try(configure(QueueUpdate{MaxConcurrency: new(5), Retention: new(time.Hour), Ordered: new(true)})).or(t)
+		got := try(configure(QueueUpdate{
+			RateLimit: new(9), RatePeriod: new(time.Minute), Ordered: new(false), Reset: []Setting{SettingMaxConcurrency},
+		})).or(t)
+		equal(t, got, QueueConfig{Retention: time.Hour, RateLimit: 9, RatePeriod: time.Minute})
+
+		for want, update := range map[string]QueueUpdate{
+			"RateLimit must not be 0; Reset restores":  {RateLimit: new(0), MaxAttempts: new(3)},
+			"Retention must not be 0; Reset restores":  {Retention: new(time.Duration)},
+			"RateLimit must not be both set and reset": {RateLimit: new(1), Reset: []Setting{SettingRateLimit}},
+		} {
+			_, err := configure(update)
+			is(t, err, ErrInvalid)
+			contains(t, err, want)
+		}
+		equal(t, try(s.Queue(ctx, "q")).or(t).Settings, got)
+		equal(t, try(configure(QueueUpdate{Reset: []Setting{SettingRateLimit}})).or(t), QueueConfig{Retention: time.Hour})
+	}
+}
+
+func TestConfigureGroupChangesResetsAndKeeps(t *testing.T) {
+	ctx, store := setUp(t, Config{})
+	for _, s := range []*Store{store, NewRecorder(Config{}).Store} {
+		try(s.ConfigureGroup(ctx, "q", "g", GroupUpdate{MaxConcurrency: new(2)})).or(t)
+		settings := try(s.ConfigureGroup(ctx, "q", "g", GroupUpdate{RateLimit: new(9)})).or(t).Settings
+		equal(t, settings, GroupConfig{MaxConcurrency: 2, RateLimit: 9})
+		equal(t, try(s.ConfigureGroup(ctx, "q", "copy", settings.AsUpdate())).or(t).Settings, settings)
+		_, err := s.ConfigureGroup(ctx, "q", "g", GroupUpdate{MaxConcurrency: new(0)})
+		is(t, err, ErrInvalid)
+		_, err = s.ConfigureGroup(ctx, "q", "", GroupUpdate{MaxConcurrency: new(1)})
+		is(t, err, ErrInvalid)
+		reset := GroupUpdate{Reset: []Setting{SettingMaxConcurrency}}
+		equal(t, try(s.ConfigureGroup(ctx, "q", "g", reset)).or(t).Settings, GroupConfig{RateLimit: 9})
+	}
+}
+
+func TestTTLOfZeroOrLessEnds(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	try(s.Write(ctx, Transaction{Effects: []Effect{
+		Put{Key: "kept", Value: 1},
+		Put{Key: "over/zero", Value: 1, TTL: new(time.Duration)},
+		Put{Key: "over/negative", Value: 1, TTL: new(-time.Hour)},
+		Add{Key: "over/counter", By: 1, TTL: new(time.Duration)},
+	}})).or(t)
+	for records, err := range s.Watch(ctx, "over/") {
+		if len(try(records, err).or(t)) == 0 {
+			break
+		}
+	}
+	equal(t, try(s.Record(ctx, "kept")).or(t).ExpiresAt.IsZero(), true)
 }
 
 func TestSettingAScheduleKeepsItPaused(t *testing.T) {
 	ctx, s := setUp(t, Config{})
-	options := ScheduleOptions{Cron: "30 2 * * *", TimeZone: "Europe/Berlin", Task: Options{Priority: 5}}
+	options := ScheduleOptions{Cron: "30 2 * * *", TimeZone: "Europe/Berlin", Task: Options{Priority: new(5)}}
 	equal(t, try(numbers.SetSchedule(ctx, s, "nightly", 7, options)).or(t).Paused, false)
 	try(s.PauseSchedule(ctx, "nightly")).or(t)
 	equal(t, try(numbers.SetSchedule(ctx, s, "nightly", 8, options)).or(t).Paused, true)
 	found := try(s.ResumeSchedule(ctx, "nightly")).or(t)
-	equal(t, fmt.Sprintf("%v %s %s %d", found.Paused, found.TimeZone, found.RawPayload, found.Task.Priority), "false Europe/Berlin 8 5")
+	equal(t, fmt.Sprintf("%v %s %s %d", found.Paused, found.TimeZone, found.RawPayload, *found.Task.Priority), "false Europe/Berlin 8 5")
 }
 
 func TestTransactionSettlesUnderItsLease(t *testing.T) {
 	ctx, s := setUp(t, Config{})
 	try(numbers.Create(ctx, s, 1, Options{Lease: time.Hour})).or(t)
 	task := try(s.Claim(ctx, ClaimOptions{Queues: []string{numbers.Name()}})).or(t)[0]
-	limit := int64(5)
 	add := func(by int64) (Written, error) {
-		return s.Write(ctx, Transaction{Effects: []Effect{Add{Key: "sum", By: by, Max: &limit}, Settle{Task: task, Result: 42}}})
+		effects := []Effect{Add{Key: "sum", By: by, Max: new(int64(5))}, Settle{Task: task, Result: 42}}
+		return s.Write(ctx, Transaction{Effects: effects})
 	}
 	_, err := add(6)
 	is(t, err, ErrConflict)
@@ -134,4 +204,37 @@ func TestLockExcludesOthersAndIsReleasedAfterAPanic(t *testing.T) {
 	contains(t, contended, "is leased by first")
 	record := try(s.Record(ctx, key)).or(t)
 	equal(t, fmt.Sprint(string(record.Value), record.LeaseToken), `"kept"0`)
+}
+
+func TestEmptyNamespaceOrEndpointsAreNotTheDefaults(t *testing.T) {
+	for _, endpoints := range [][]string{{}, {""}} {
+		_, err := New(Config{Endpoints: endpoints})
+		contains(t, err, "must")
+	}
+	for name, override := range map[string]Config{
+		"TASKSTORE_NAMESPACE": {Namespace: "acme"},
+		"TASKSTORE_ENDPOINTS": {Endpoints: []string{endpoint}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, "")
+			_, err := New(Config{})
+			contains(t, err, name+" is set but empty")
+			try(New(override)).or(t)
+		})
+	}
+}
+
+func TestPauseOfZeroOrLessEnds(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	for _, duration := range []time.Duration{0, -time.Hour} {
+		group := try(s.PauseGroup(ctx, "q", "g", duration)).or(t)
+		equal(t, group.Paused && group.PausedUntil.IsZero(), false)
+	}
+}
+
+func TestEmptyListOfWorkflowStatesIsRejected(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	is(t, firstError(s.Workflows(ctx, []State{}...)), ErrInvalid)
+	is(t, firstError(s.WorkflowsByStatus(ctx, []WorkflowStatus{}...)), ErrInvalid)
+	ok(t, firstError(s.Workflows(ctx)))
 }

@@ -1,11 +1,13 @@
 package taskstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -53,10 +55,11 @@ func (s *Store) Get(ctx context.Context, id string) (TaskInfo, error) {
 func (s *Store) Await(ctx context.Context, id string, wait time.Duration) (TaskInfo, error) {
 	r := get(taskPath(id), url.Values{"view": {"FULL"}})
 	r.wait = wait
-	return fetch(ctx, s, r, readTaskInfo)
+	return s.fetch(ctx, r, readTaskInfo)
 }
 
-// ListOptions select the tasks to list.
+// ListOptions select the tasks to list. A field that is nil selects every task. One that is set must not be empty, so
+// that an unset variable causes [ErrInvalid] instead of a wider selection.
 type ListOptions struct {
 	// States selects the tasks in any of these states.
 	States []State
@@ -65,51 +68,70 @@ type ListOptions struct {
 	// Full includes payloads and results.
 	Full bool
 	// Kind and Group select the tasks with exactly this value.
-	Kind, Group string
+	Kind, Group *string
 	// Error selects the tasks whose last error contains this text, ignoring ASCII case, and Fingerprint those of one
 	// failure cause. With either, States defaults to StateRetryable and StateDiscarded.
-	Error, Fingerprint string
+	Error, Fingerprint *string
 	// Since (inclusive) and Before select by the time that a task finished, or else last failed, or else was created.
-	Since, Before time.Time
+	Since, Before *time.Time
 	// NewestFirst reverses the order.
 	NewestFirst bool
 	// PayloadContains selects the tasks whose payload is still stored and contains this text, ignoring ASCII case.
-	PayloadContains string
+	PayloadContains *string
 }
 
-// Tasks lists a queue's tasks in creation order. An error ends the sequence.
+// Tasks lists a queue's tasks in creation order. An error ends the sequence. See also [Queue.Tasks].
 func (s *Store) Tasks(ctx context.Context, queue string, options ListOptions) iter.Seq2[TaskInfo, error] {
 	query := url.Values{}
-	set := func(name, value string, isSet bool) {
-		if isSet {
-			query.Set(name, value)
+	err := cmp.Or(setList(query, "states", options.States), setList(query, "labels", options.Labels))
+	if err != nil {
+		return failedList[TaskInfo](err)
+	}
+	for name, text := range map[string]*string{
+		"kind": options.Kind, "group": options.Group, "error": options.Error, "fingerprint": options.Fingerprint,
+		"payload_contains": options.PayloadContains,
+	} {
+		if text != nil {
+			query.Set(name, *text)
 		}
 	}
-	set("view", "FULL", options.Full)
-	set("states", strings.Join(convert[string](options.States), ","), len(options.States) > 0)
-	set("labels", strings.Join(options.Labels, ","), len(options.Labels) > 0)
-	set("kind", options.Kind, options.Kind != "")
-	set("group", options.Group, options.Group != "")
-	set("error", options.Error, options.Error != "")
-	set("payload_contains", options.PayloadContains, options.PayloadContains != "")
-	set("fingerprint", options.Fingerprint, options.Fingerprint != "")
-	set("since_ms", strconv.FormatInt(options.Since.UnixMilli(), 10), !options.Since.IsZero())
-	set("before_ms", strconv.FormatInt(options.Before.UnixMilli(), 10), !options.Before.IsZero())
-	set("newest_first", "true", options.NewestFirst)
-	if strings.Contains(strings.Join(options.Labels, ""), ",") {
-		return func(yield func(TaskInfo, error) bool) {
-			yield(TaskInfo{}, errorf("INVALID_FIELD", "labels must not contain a comma in a listing"))
+	for name, t := range map[string]*time.Time{"since_ms": options.Since, "before_ms": options.Before} {
+		if t != nil {
+			query.Set(name, strconv.FormatInt(time.Time(*filterTime(t)).UnixMilli(), 10))
 		}
 	}
-	return paginate(ctx, s, queuePath(queue)+"/tasks", query, func(page *v1.ListResponse) ([]TaskInfo, string) {
+	if options.Full {
+		query.Set("view", "FULL")
+	}
+	if options.NewestFirst {
+		query.Set("newest_first", "true")
+	}
+	return s.paginate(ctx, queuePath(queue)+"/tasks", query, func(page *v1.ListResponse) ([]TaskInfo, string) {
 		return readAll(page.Tasks, readTaskInfo), page.NextPageToken
 	})
 }
 
-// Cancel cancels a task. A running handler is cancelled in about a second. Given a workflow's id, it cancels only its
-// last step: see [Store.CancelWorkflow].
+// setList adds a list that is not nil to a query, unless joining it with commas would change its meaning.
+func setList[T ~string](query url.Values, name string, items []T) error {
+	isLost := func(item T) bool { return item == "" || strings.Contains(string(item), ",") }
+	switch {
+	case items == nil:
+		return nil
+	case len(items) == 0 || slices.ContainsFunc(items, isLost):
+		return invalid("%s must not be empty, or have an item that is empty or contains a comma", name)
+	}
+	query.Set(name, strings.Join(convert[string](items), ","))
+	return nil
+}
+
+func failedList[T any](err error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) { yield(*new(T), err) }
+}
+
+// Cancel cancels a task. A running handler is cancelled in about a second, and a dead letter is left out of later bulk
+// retries. Given a workflow's id, it cancels only its last step: see [Store.CancelWorkflow].
 func (s *Store) Cancel(ctx context.Context, id string) error {
-	response, err := call[v1.SettleResponse](ctx, s, post(taskPath(id)+":cancel", struct{}{}))
+	response, err := s.call[v1.SettleResponse](ctx, post(taskPath(id)+":cancel", struct{}{}))
 	if err == nil && response.WorkflowContinues {
 		s.log.Warn("taskstore: cancelled only one step; its workflow continues. To stop all steps, use CancelWorkflow", "id", id)
 	}
@@ -140,56 +162,65 @@ const (
 	ActionDelete Action = "DELETE"
 )
 
-// Filter selects the tasks in a queue that match all given fields. A zero value, such as an empty Kind, matches every
-// task.
+// Filter selects the tasks in a queue that match all given fields. A field that is nil selects every task. One that is
+// set must not be empty, so that an unset variable causes [ErrInvalid] instead of a wider action.
 type Filter struct {
 	Queue string
 	// States defaults to StateDiscarded for ActionRun, and otherwise to every state that the action applies to.
 	States []State
-	Kind   string
+	Kind   *string
 	Labels []string
 	// FinishedFrom is inclusive, and FinishedBefore exclusive.
-	FinishedFrom, FinishedBefore time.Time
+	FinishedFrom, FinishedBefore *time.Time
 	// These are as in [ListOptions].
-	Group, Error, Fingerprint string
-	Since, Before             time.Time
-	PayloadContains           string
-	// AllowEmpty makes an empty States or Labels count as nil. Otherwise it is an error.
-	AllowEmpty bool
+	Group, Error, Fingerprint *string
+	Since, Before             *time.Time
+	PayloadContains           *string
+	// All confirms a cancel or delete of a whole queue, or a delete by Since or Before in every state.
+	All bool
 }
 
-// Act retries, cancels or deletes all matching tasks, and returns their number.
+// Act retries, cancels or deletes all matching tasks, and returns their number. See also [Queue.Act].
+//
+// A retry skips expired tasks, unless the filter has Error or Fingerprint. A delete may keep steps that a workflow
+// still needs. Either logs a warning with their number.
 func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, error) {
-	hasEmpty := filter.States != nil && len(filter.States) == 0 || filter.Labels != nil && len(filter.Labels) == 0
-	if hasEmpty && !filter.AllowEmpty {
-		return 0, errorf("INVALID_FIELD", "States and Labels must not be empty: that would select every task")
-	}
 	r := post("/tasks:act", &v1.ActRequest{Action: v1.Enum(action), Filter: &v1.Filter{
 		Queue:            filter.Queue,
 		States:           convert[v1.Enum](filter.States),
 		Kind:             filter.Kind,
 		Labels:           filter.Labels,
-		FinishedFromMs:   v1.Time(filter.FinishedFrom),
-		FinishedBeforeMs: v1.Time(filter.FinishedBefore),
+		FinishedFromMs:   filterTime(filter.FinishedFrom),
+		FinishedBeforeMs: filterTime(filter.FinishedBefore),
 		Group:            filter.Group,
 		Error:            filter.Error,
 		Fingerprint:      filter.Fingerprint,
 		PayloadContains:  filter.PayloadContains,
-		SinceMs:          v1.Time(filter.Since),
-		BeforeMs:         v1.Time(filter.Before),
+		SinceMs:          filterTime(filter.Since),
+		BeforeMs:         filterTime(filter.Before),
+		All:              filter.All,
 	}})
 	changed := 0
 	for {
-		response, err := call[v1.ActResponse](ctx, s, r)
+		response, err := s.call[v1.ActResponse](ctx, r)
 		if err != nil {
 			return changed, err
 		}
-		if changed += int(response.Tasks); !response.More {
-			return changed, nil
+		if changed += int(response.Tasks); response.More {
+			continue
 		}
+		if response.Spared > 0 {
+			s.log.Warn("taskstore: a bulk action skipped tasks that have expired, or that a workflow still needs",
+				"action", action, "queue", filter.Queue, "spared", response.Spared)
+		}
+		return changed, nil
 	}
 }
 
+// convert keeps nil, which stands for an absent list.
 func convert[To, From ~string](names []From) []To {
+	if names == nil {
+		return nil
+	}
 	return readAll(names, func(name *From) To { return To(*name) })
 }

@@ -75,8 +75,7 @@ func (p *period) isActive() bool {
 }
 
 func (p *period) start(d time.Duration) {
-	end := time.Now().Add(d)
-	p.end.Store(&end)
+	p.end.Store(new(time.Now().Add(d)))
 }
 
 // A flight is an attempt in progress.
@@ -137,7 +136,8 @@ func (t *transport) attempt(
 		return a, nil
 	}
 	f.member, f.requestBytes = int(current), len(body)
-	if (f.remedy == failOver || f.remedy == failOverOnce) && ctx.Err() == nil && !a.wasOverdue {
+	// A call fails on a member that is too old, but the next call may find one that has been upgraded.
+	if (f.remedy == failOver || f.remedy == failOverOnce || f.err.storeTooOld) && ctx.Err() == nil && !a.wasOverdue {
 		t.failOver(current)
 	}
 	return a, f

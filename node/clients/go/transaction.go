@@ -65,8 +65,8 @@ type Effect interface {
 type Put struct {
 	Key   string
 	Value any
-	// TTL is the time until the record expires; 0 means never.
-	TTL time.Duration
+	// TTL is the time until the record expires, which counts as at least a millisecond. Nil means never.
+	TTL *time.Duration
 }
 
 // Delete deletes a record, if it exists.
@@ -80,8 +80,8 @@ type Add struct {
 	By  int64
 	// Max makes the transaction conflict if the sum would exceed it.
 	Max *int64
-	// TTL is measured from the first add; 0 means that the counter never expires.
-	TTL time.Duration
+	// TTL is as in [Put], and is measured from the first add.
+	TTL *time.Duration
 }
 
 // Acquire acquires the lease on a record, which need not exist. [Store.Lock] also renews and releases it.
@@ -93,8 +93,6 @@ type Acquire struct {
 	Lease time.Duration
 	// Ephemeral deletes the record when the lease ends.
 	Ephemeral bool
-	// Deprecated: Use Ephemeral.
-	Drop bool
 }
 
 type createEffect struct {
@@ -108,7 +106,7 @@ func (p Put) effect(context.Context, *Store) (v1.Effect, error) {
 	if err != nil {
 		err = fmt.Errorf("taskstore: encode the value of record %s: %w", p.Key, err)
 	}
-	return v1.Effect{Put: &v1.Put{Key: p.Key, Value: value, TTLMs: v1.Duration(p.TTL)}}, err
+	return v1.Effect{Put: &v1.Put{Key: p.Key, Value: value, TTLMs: lifetime(p.TTL)}}, err
 }
 
 func (d Delete) effect(context.Context, *Store) (v1.Effect, error) {
@@ -116,14 +114,11 @@ func (d Delete) effect(context.Context, *Store) (v1.Effect, error) {
 }
 
 func (a Add) effect(context.Context, *Store) (v1.Effect, error) {
-	return v1.Effect{Add: &v1.Add{Key: a.Key, By: a.By, Max: a.Max, TTLMs: v1.Duration(a.TTL)}}, nil
+	return v1.Effect{Add: &v1.Add{Key: a.Key, By: a.By, Max: a.Max, TTLMs: lifetime(a.TTL)}}, nil
 }
 
 func (a Acquire) effect(context.Context, *Store) (v1.Effect, error) {
-	if a.Ephemeral && a.Drop {
-		return v1.Effect{}, errorf("INVALID_FIELD", "only one of Ephemeral and Drop may be set")
-	}
-	acquire := v1.Acquire{Key: a.Key, Holder: a.Holder, LeaseMs: v1.Duration(a.Lease), Drop: a.Ephemeral || a.Drop}
+	acquire := v1.Acquire{Key: a.Key, Holder: a.Holder, LeaseMs: v1.Duration(a.Lease), Ephemeral: a.Ephemeral}
 	return v1.Effect{Acquire: &acquire}, nil
 }
 

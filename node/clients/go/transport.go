@@ -3,7 +3,7 @@ package taskstore
 import (
 	"bytes"
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"log/slog"
@@ -70,9 +70,6 @@ func (r *request) encode(wait time.Duration, shortened bool) (string, []byte, er
 	if r.body == nil {
 		return r.path + "?" + query.Encode(), nil, nil
 	}
-	if err := checkUTF8(r.body); err != nil {
-		return "", nil, err
-	}
 	body, err := r.marshal()
 	if len(body) > maxRequestBytes {
 		err = errorf("TOO_LARGE", "the request has %d bytes, but the limit is %d", len(body), maxRequestBytes)
@@ -81,11 +78,11 @@ func (r *request) encode(wait time.Duration, shortened bool) (string, []byte, er
 }
 
 func (r *request) marshal() ([]byte, error) {
-	// json.Marshal would parse it again.
-	if body, ok := r.body.(json.RawMessage); ok {
+	// Marshalling would parse it again.
+	if body, ok := r.body.(jsontext.Value); ok {
 		return body, nil
 	}
-	return json.Marshal(r.body)
+	return marshalMessage(r.body)
 }
 
 // A cluster is what a client and its workers know about the store.
@@ -305,13 +302,12 @@ func (t *transport) exchange(ctx context.Context, a *flight, index int, method, 
 	if err != nil {
 		return &failure{err: errorf("INVALID_FIELD", "%v", err)}
 	}
+	req.URL.RawQuery = strings.TrimSuffix(v1.VersionQuery+"&"+req.URL.RawQuery, "&")
 	req.Header.Set("Content-Type", "application/json")
 	records, isGet := out.(*v1.GetRecordsResponse)
 	if isGet {
 		req.Header.Set("Accept", v1.ProtobufType+", application/json")
 	}
-	// Without it, a full store responds to a batch with item errors, which have no facts.
-	req.Header.Set("Prefer", "handling=strict")
 	if incarnation := t.incarnation.Load(); incarnation != 0 {
 		req.Header.Set(incarnationHeader, strconv.FormatUint(incarnation, 10))
 	}
@@ -343,7 +339,7 @@ func (t *transport) exchange(ctx context.Context, a *flight, index int, method, 
 	if isGet && response.Header.Get("Content-Type") == v1.ProtobufType {
 		err = records.UnmarshalProtobuf(content)
 	} else {
-		err = json.Unmarshal(content, out)
+		err = unmarshalMessage(content, out)
 	}
 	if err != nil {
 		return noResponse(member.url, fmt.Errorf("malformed response: %w", err), true)

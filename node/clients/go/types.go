@@ -3,7 +3,6 @@
 package taskstore
 
 import (
-	"cmp"
 	"time"
 
 	v1 "taskstore.dev/go/internal/v1"
@@ -65,6 +64,10 @@ const WaitRate Wait = "RATE"
 // Other tasks are ahead in the queue.
 const WaitTurn Wait = "TURN"
 
+// Crash isolation: the task's leases keep expiring, and each worker that asked already runs another
+// such task.
+const WaitIsolation Wait = "ISOLATION"
+
 // WorkflowStatus is a workflow's status. A newer store may report other values.
 type WorkflowStatus string
 
@@ -99,7 +102,7 @@ type Options struct {
 	ContentType string
 
 	// Priority: lower values are claimed first. At most 9.
-	Priority int
+	Priority *int
 
 	// Time until which the task is delayed; zero means no delay.
 	NotBefore time.Time
@@ -140,9 +143,6 @@ type Options struct {
 	// never.
 	ExpiresAt time.Time
 
-	// Deprecated: Use ExpiresAt.
-	StartBy time.Time
-
 	// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
 	// retried.
 	NeedsSuccess bool
@@ -155,14 +155,15 @@ type Options struct {
 	// That step must come earlier in the same transaction, and its children later.
 	WaitsWith string
 
+	// Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes
+	// not_before_ms. At most 3,650 days.
+	Delay time.Duration
+
 	// Trace context: the W3C traceparent header.
 	Traceparent string
 
 	// Trace context: the W3C tracestate header.
 	Tracestate string
-
-	// Delay from now. An alternative to NotBefore.
-	Delay time.Duration
 }
 
 func readOptions(w *v1.NewTask) (m Options) {
@@ -172,22 +173,22 @@ func readOptions(w *v1.NewTask) (m Options) {
 	m.ID = w.ID
 	m.Kind = w.Kind
 	m.ContentType = w.ContentType
-	m.Priority = w.Priority
+	m.Priority = new(w.Priority)
 	m.NotBefore = time.Time(w.NotBeforeMs)
 	m.Lease = time.Duration(w.LeaseMs)
-	m.MaxAttempts = w.AttemptsMax
+	m.MaxAttempts = w.MaxAttempts
 	m.UniqueKey = w.UniqueKey
 	m.UniqueRunning = w.UniqueRunning
 	m.Replace = w.Replace
 	m.Group = w.Group
 	m.Parent = w.Parent
 	m.Labels = w.Labels
-	m.Timeout = time.Duration(w.RunMsMax)
-	m.ExpiresAt = time.Time(w.StartByMs)
-	m.StartBy = time.Time(w.StartByMs)
+	m.Timeout = time.Duration(w.TimeoutMs)
+	m.ExpiresAt = time.Time(w.ExpiresMs)
 	m.NeedsSuccess = w.NeedsSuccess
 	m.Cleanup = w.Cleanup
 	m.WaitsWith = w.WaitsWith
+	m.Delay = time.Duration(w.DelayMs)
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -197,21 +198,22 @@ func (m *Options) wire() (w v1.NewTask) {
 	w.ID = m.ID
 	w.Kind = m.Kind
 	w.ContentType = m.ContentType
-	w.Priority = m.Priority
+	w.Priority = orZero(m.Priority)
 	w.NotBeforeMs = v1.Time(m.NotBefore)
 	w.LeaseMs = v1.Duration(m.Lease)
-	w.AttemptsMax = m.MaxAttempts
+	w.MaxAttempts = m.MaxAttempts
 	w.UniqueKey = m.UniqueKey
 	w.UniqueRunning = m.UniqueRunning
 	w.Replace = m.Replace
 	w.Group = m.Group
 	w.Parent = m.Parent
 	w.Labels = m.Labels
-	w.RunMsMax = v1.Duration(m.Timeout)
-	w.StartByMs = v1.Time(cmp.Or(m.ExpiresAt, m.StartBy))
+	w.TimeoutMs = v1.Duration(m.Timeout)
+	w.ExpiresMs = v1.Time(m.ExpiresAt)
 	w.NeedsSuccess = m.NeedsSuccess
 	w.Cleanup = m.Cleanup
 	w.WaitsWith = m.WaitsWith
+	w.DelayMs = v1.Duration(m.Delay)
 	w.Traceparent = m.Traceparent
 	w.Tracestate = m.Tracestate
 	return w
@@ -271,9 +273,6 @@ type TaskInfo struct {
 	// Number of lease expirations.
 	LeaseExpirations int
 
-	// Deprecated: Use LeaseExpirations.
-	Abandonments int
-
 	// Time at which the task was created.
 	CreatedAt time.Time
 
@@ -329,9 +328,6 @@ type TaskInfo struct {
 	// never.
 	ExpiresAt time.Time
 
-	// Deprecated: Use ExpiresAt.
-	StartBy time.Time
-
 	// Whether the task runs only if all its children complete.
 	NeedsSuccess bool
 
@@ -377,11 +373,10 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.Priority = w.Priority
 	m.NotBefore = time.Time(w.NotBeforeMs)
 	m.Lease = time.Duration(w.LeaseMs)
-	m.MaxAttempts = w.AttemptsMax
+	m.MaxAttempts = w.MaxAttempts
 	m.State = State(w.State)
 	m.Attempts = w.Attempts
-	m.LeaseExpirations = w.Abandonments
-	m.Abandonments = w.Abandonments
+	m.LeaseExpirations = w.LeaseExpirations
 	m.CreatedAt = time.Time(w.CreatedMs)
 	m.FinishedAt = time.Time(w.FinishedMs)
 	m.LeaseToken = w.LeaseToken
@@ -399,9 +394,8 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.Worker = w.Worker
 	m.Progress = w.Progress
 	m.Labels = w.Labels
-	m.Timeout = time.Duration(w.RunMsMax)
-	m.ExpiresAt = time.Time(w.StartByMs)
-	m.StartBy = time.Time(w.StartByMs)
+	m.Timeout = time.Duration(w.TimeoutMs)
+	m.ExpiresAt = time.Time(w.ExpiresMs)
 	m.NeedsSuccess = w.NeedsSuccess
 	m.StartedAt = time.Time(w.StartedMs)
 	m.LastWorker = w.LastWorker
@@ -448,8 +442,8 @@ type QueueInfo struct {
 
 	Paused bool
 
-	// Deprecated: Use the method Config.
-	Settings QueueSettings
+	// Queue settings.
+	Settings QueueConfig
 
 	Stats QueueStats
 }
@@ -461,12 +455,12 @@ func readQueueInfo(w *v1.Queue) (m QueueInfo) {
 	m.Namespace = w.Namespace
 	m.Queue = w.Queue
 	m.Paused = w.Paused
-	m.Settings = readQueueSettings(w.Rules)
+	m.Settings = readQueueConfig(w.Settings)
 	m.Stats = readQueueStats(w.Stats)
 	return m
 }
 
-// QueueConfig has a queue's settings. 0 selects the default, which is unlimited unless stated
+// QueueConfig has a queue's settings. 0 stands for the default, which is unlimited unless stated
 // otherwise.
 type QueueConfig struct {
 	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
@@ -529,155 +523,27 @@ type QueueConfig struct {
 	KeepPayloads bool
 }
 
-func readQueueConfig(w *v1.QueueRules) (m QueueConfig) {
+func readQueueConfig(w *v1.QueueSettings) (m QueueConfig) {
 	if w == nil {
 		return m
 	}
-	m.MaxAttempts = w.AttemptsMax
-	m.MaxLeaseExpirations = w.CrashesMax
-	m.BackoffInitial = time.Duration(w.RetryMsFirst)
-	m.BackoffMax = time.Duration(w.RetryMsMax)
-	m.MaxConcurrency = w.RunningMax
-	m.MaxGroupConcurrency = w.GroupRunningMax
-	m.RateLimit = w.StartsMax
-	m.RatePeriod = time.Duration(w.StartsPerMs)
-	m.Retention = time.Duration(w.KeepMs)
-	m.RetentionCount = w.KeepTasks
+	m.MaxAttempts = w.MaxAttempts
+	m.MaxLeaseExpirations = w.MaxLeaseExpirations
+	m.BackoffInitial = time.Duration(w.BackoffInitialMs)
+	m.BackoffMax = time.Duration(w.BackoffMaxMs)
+	m.MaxConcurrency = w.MaxConcurrency
+	m.MaxGroupConcurrency = w.MaxGroupConcurrency
+	m.RateLimit = w.RateLimit
+	m.RatePeriod = time.Duration(w.RatePeriodMs)
+	m.Retention = time.Duration(w.RetentionMs)
+	m.RetentionCount = w.RetentionCount
 	m.Ordered = w.Ordered
 	m.MaxLength = w.MaxLength
 	m.MaxBytes = w.MaxBytes
-	m.GroupRateLimit = w.GroupStartsMax
-	m.GroupRatePeriod = time.Duration(w.GroupStartsPerMs)
+	m.GroupRateLimit = w.GroupRateLimit
+	m.GroupRatePeriod = time.Duration(w.GroupRatePeriodMs)
 	m.KeepPayloads = w.KeepPayloads
 	return m
-}
-
-func (m *QueueConfig) wire() (w v1.QueueRules) {
-	w.AttemptsMax = m.MaxAttempts
-	w.CrashesMax = m.MaxLeaseExpirations
-	w.RetryMsFirst = v1.Duration(m.BackoffInitial)
-	w.RetryMsMax = v1.Duration(m.BackoffMax)
-	w.RunningMax = m.MaxConcurrency
-	w.GroupRunningMax = m.MaxGroupConcurrency
-	w.StartsMax = m.RateLimit
-	w.StartsPerMs = v1.Duration(m.RatePeriod)
-	w.KeepMs = v1.Duration(m.Retention)
-	w.KeepTasks = m.RetentionCount
-	w.Ordered = m.Ordered
-	w.MaxLength = m.MaxLength
-	w.MaxBytes = m.MaxBytes
-	w.GroupStartsMax = m.GroupRateLimit
-	w.GroupStartsPerMs = v1.Duration(m.GroupRatePeriod)
-	w.KeepPayloads = m.KeepPayloads
-	return w
-}
-
-// QueueSettings has a queue's settings. 0 selects the default, which is unlimited unless stated
-// otherwise.
-//
-// Deprecated: Use [QueueConfig].
-type QueueSettings struct {
-	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
-	// 40. At most 1,000.
-	MaxAttempts int
-
-	// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
-	// attempts if that is higher. At most 1,000.
-	MaxCrashes int
-
-	// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
-	// second. At most 3,650 days.
-	InitialBackoff time.Duration
-
-	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days.
-	MaxBackoff time.Duration
-
-	// Concurrency limit: the maximum number of running tasks, across all workers.
-	Concurrency int
-
-	// Concurrency limit per group: the maximum number of running tasks in each group.
-	GroupConcurrency int
-
-	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
-	// 1,000,000.
-	RateLimit int
-
-	// Rate limit period. Defaults to 1 second. At most 1 day.
-	RatePeriod time.Duration
-
-	// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
-	// sooner. At most 90 days.
-	Retention time.Duration
-
-	// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
-	// maximum. At most 1,000,000.
-	RetentionCount uint64
-
-	// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
-	// until it finishes. Can be changed only while the queue has no unfinished tasks.
-	Ordered bool
-
-	// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
-	// would exceed it is rejected with QUEUE_FULL; retries and redrives never are.
-	MaxLength uint64
-
-	// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
-	// it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
-	MaxBytes uint64
-
-	// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
-	// window. At most 1,000,000.
-	GroupRateLimit int
-
-	// Period of the rate limit per group. Defaults to 1 second. At most 1 day.
-	GroupRatePeriod time.Duration
-
-	// Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
-	// They take only spare storage, and are the first history to be evicted.
-	KeepPayloads bool
-}
-
-func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
-	if w == nil {
-		return m
-	}
-	m.MaxAttempts = w.AttemptsMax
-	m.MaxCrashes = w.CrashesMax
-	m.InitialBackoff = time.Duration(w.RetryMsFirst)
-	m.MaxBackoff = time.Duration(w.RetryMsMax)
-	m.Concurrency = w.RunningMax
-	m.GroupConcurrency = w.GroupRunningMax
-	m.RateLimit = w.StartsMax
-	m.RatePeriod = time.Duration(w.StartsPerMs)
-	m.Retention = time.Duration(w.KeepMs)
-	m.RetentionCount = w.KeepTasks
-	m.Ordered = w.Ordered
-	m.MaxLength = w.MaxLength
-	m.MaxBytes = w.MaxBytes
-	m.GroupRateLimit = w.GroupStartsMax
-	m.GroupRatePeriod = time.Duration(w.GroupStartsPerMs)
-	m.KeepPayloads = w.KeepPayloads
-	return m
-}
-
-func (m *QueueSettings) wire() (w v1.QueueRules) {
-	w.AttemptsMax = m.MaxAttempts
-	w.CrashesMax = m.MaxCrashes
-	w.RetryMsFirst = v1.Duration(m.InitialBackoff)
-	w.RetryMsMax = v1.Duration(m.MaxBackoff)
-	w.RunningMax = m.Concurrency
-	w.GroupRunningMax = m.GroupConcurrency
-	w.StartsMax = m.RateLimit
-	w.StartsPerMs = v1.Duration(m.RatePeriod)
-	w.KeepMs = v1.Duration(m.Retention)
-	w.KeepTasks = m.RetentionCount
-	w.Ordered = m.Ordered
-	w.MaxLength = m.MaxLength
-	w.MaxBytes = m.MaxBytes
-	w.GroupStartsMax = m.GroupRateLimit
-	w.GroupStartsPerMs = v1.Duration(m.GroupRatePeriod)
-	w.KeepPayloads = m.KeepPayloads
-	return w
 }
 
 // QueueStats are a queue's task counts by state, and its totals.
@@ -707,9 +573,6 @@ type QueueStats struct {
 	// Lease expirations.
 	LeaseExpirationsTotal uint64
 
-	// Deprecated: Use LeaseExpirationsTotal.
-	AbandonedTotal uint64
-
 	DiscardedTotal uint64
 
 	PayloadBytes uint64
@@ -738,8 +601,7 @@ func readQueueStats(w *v1.QueueStatsResponse) (m QueueStats) {
 	m.CreatedTotal = w.CreatedTotal
 	m.CompletedTotal = w.CompletedTotal
 	m.FailedTotal = w.FailedTotal
-	m.LeaseExpirationsTotal = w.AbandonedTotal
-	m.AbandonedTotal = w.AbandonedTotal
+	m.LeaseExpirationsTotal = w.LeaseExpirationsTotal
 	m.DiscardedTotal = w.DiscardedTotal
 	m.PayloadBytes = w.PayloadBytes
 	m.OldestAvailable = time.Duration(w.OldestAvailableMs)
@@ -781,7 +643,7 @@ func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
 	m.Queue = w.Queue
 	m.Stats = readQueueStats(w.Stats)
 	m.Paused = w.Paused
-	m.HasSettings = w.HasRules
+	m.HasSettings = w.HasSettings
 	m.MaxLength = w.MaxLength
 	m.MaxBytes = w.MaxBytes
 	m.NoWorker = w.NoWorker
@@ -792,8 +654,8 @@ func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
 type GroupInfo struct {
 	Group string
 
-	// Deprecated: Use the method Config.
-	Limits GroupLimits
+	// The group's own limits.
+	Settings GroupConfig
 
 	Paused bool
 
@@ -819,7 +681,7 @@ func readGroupInfo(w *v1.Group) (m GroupInfo) {
 		return m
 	}
 	m.Group = w.Group
-	m.Limits = readGroupLimits(w.Limits)
+	m.Settings = readGroupConfig(w.Settings)
 	m.Paused = w.Paused
 	m.PausedUntil = time.Time(w.PausedUntilMs)
 	m.Unfinished = w.Unfinished
@@ -830,7 +692,7 @@ func readGroupInfo(w *v1.Group) (m GroupInfo) {
 	return m
 }
 
-// GroupConfig has the limits of one group. 0 selects the queue's setting.
+// GroupConfig has the limits of one group. 0 stands for the queue's setting.
 type GroupConfig struct {
 	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
 	MaxConcurrency int
@@ -844,54 +706,14 @@ type GroupConfig struct {
 	RatePeriod time.Duration
 }
 
-func readGroupConfig(w *v1.GroupLimits) (m GroupConfig) {
+func readGroupConfig(w *v1.GroupSettings) (m GroupConfig) {
 	if w == nil {
 		return m
 	}
-	m.MaxConcurrency = w.RunningMax
-	m.RateLimit = w.StartsMax
-	m.RatePeriod = time.Duration(w.StartsPerMs)
+	m.MaxConcurrency = w.MaxConcurrency
+	m.RateLimit = w.RateLimit
+	m.RatePeriod = time.Duration(w.RatePeriodMs)
 	return m
-}
-
-func (m *GroupConfig) wire() (w v1.GroupLimits) {
-	w.RunningMax = m.MaxConcurrency
-	w.StartsMax = m.RateLimit
-	w.StartsPerMs = v1.Duration(m.RatePeriod)
-	return w
-}
-
-// GroupLimits has the limits of one group. 0 selects the queue's setting.
-//
-// Deprecated: Use [GroupConfig].
-type GroupLimits struct {
-	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
-	Concurrency int
-
-	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
-	// 1,000,000.
-	RateLimit int
-
-	// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
-	// second. At most 1 day.
-	RatePeriod time.Duration
-}
-
-func readGroupLimits(w *v1.GroupLimits) (m GroupLimits) {
-	if w == nil {
-		return m
-	}
-	m.Concurrency = w.RunningMax
-	m.RateLimit = w.StartsMax
-	m.RatePeriod = time.Duration(w.StartsPerMs)
-	return m
-}
-
-func (m *GroupLimits) wire() (w v1.GroupLimits) {
-	w.RunningMax = m.Concurrency
-	w.StartsMax = m.RateLimit
-	w.StartsPerMs = v1.Duration(m.RatePeriod)
-	return w
 }
 
 // ListedWorkflow is a workflow in a listing.
@@ -1066,4 +888,168 @@ func readChange(w *v1.Change) (m Change) {
 	m.Record = readRecord(w.Record)
 	m.Removed = w.Removed
 	return m
+}
+
+// Setting names a setting that a [QueueUpdate] or [GroupUpdate] resets.
+type Setting string
+
+const (
+	SettingMaxAttempts         Setting = "max_attempts"
+	SettingMaxLeaseExpirations Setting = "max_lease_expirations"
+	SettingBackoffInitial      Setting = "backoff_initial_ms"
+	SettingBackoffMax          Setting = "backoff_max_ms"
+	SettingMaxConcurrency      Setting = "max_concurrency"
+	SettingMaxGroupConcurrency Setting = "max_group_concurrency"
+	SettingRateLimit           Setting = "rate_limit"
+	SettingRatePeriod          Setting = "rate_period_ms"
+	SettingRetention           Setting = "retention_ms"
+	SettingRetentionCount      Setting = "retention_count"
+	SettingOrdered             Setting = "ordered"
+	SettingMaxLength           Setting = "max_length"
+	SettingMaxBytes            Setting = "max_bytes"
+	SettingGroupRateLimit      Setting = "group_rate_limit"
+	SettingGroupRatePeriod     Setting = "group_rate_period_ms"
+	SettingKeepPayloads        Setting = "keep_payloads"
+)
+
+// QueueUpdate changes the settings that are not nil, and keeps the others. The store rejects a 0, which
+// would lift a limit: use Reset for that.
+type QueueUpdate struct {
+	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
+	// 40. At most 1,000.
+	MaxAttempts *int
+
+	// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
+	// attempts if that is higher. At most 1,000.
+	MaxLeaseExpirations *int
+
+	// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
+	// second. At most 3,650 days.
+	BackoffInitial *time.Duration
+
+	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days.
+	BackoffMax *time.Duration
+
+	// Concurrency limit: the maximum number of running tasks, across all workers.
+	MaxConcurrency *int
+
+	// Concurrency limit per group: the maximum number of running tasks in each group.
+	MaxGroupConcurrency *int
+
+	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+	// 1,000,000.
+	RateLimit *int
+
+	// Rate limit period. Defaults to 1 second. At most 1 day.
+	RatePeriod *time.Duration
+
+	// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
+	// sooner. At most 90 days.
+	Retention *time.Duration
+
+	// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
+	// maximum. At most 1,000,000.
+	RetentionCount *uint64
+
+	// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
+	// until it finishes. Can be changed only while the queue has no unfinished tasks.
+	Ordered *bool
+
+	// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
+	// would exceed it is rejected with QUEUE_FULL; retries and redrives never are.
+	MaxLength *uint64
+
+	// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
+	// it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
+	MaxBytes *uint64
+
+	// Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding
+	// window. At most 1,000,000.
+	GroupRateLimit *int
+
+	// Period of the rate limit per group. Defaults to 1 second. At most 1 day.
+	GroupRatePeriod *time.Duration
+
+	// Keep the payloads of tasks that complete from now on, so that they can be searched and run again.
+	// They take only spare storage, and are the first history to be evicted.
+	KeepPayloads *bool
+
+	// Settings to restore to their defaults. Resetting a rate limit also resets its period.
+	Reset []Setting
+}
+
+// AsUpdate returns an update with the settings that are not zero, for example to copy them.
+func (m QueueConfig) AsUpdate() (u QueueUpdate) {
+	u.MaxAttempts = unlessZero(m.MaxAttempts)
+	u.MaxLeaseExpirations = unlessZero(m.MaxLeaseExpirations)
+	u.BackoffInitial = unlessZero(m.BackoffInitial)
+	u.BackoffMax = unlessZero(m.BackoffMax)
+	u.MaxConcurrency = unlessZero(m.MaxConcurrency)
+	u.MaxGroupConcurrency = unlessZero(m.MaxGroupConcurrency)
+	u.RateLimit = unlessZero(m.RateLimit)
+	u.RatePeriod = unlessZero(m.RatePeriod)
+	u.Retention = unlessZero(m.Retention)
+	u.RetentionCount = unlessZero(m.RetentionCount)
+	u.Ordered = unlessZero(m.Ordered)
+	u.MaxLength = unlessZero(m.MaxLength)
+	u.MaxBytes = unlessZero(m.MaxBytes)
+	u.GroupRateLimit = unlessZero(m.GroupRateLimit)
+	u.GroupRatePeriod = unlessZero(m.GroupRatePeriod)
+	u.KeepPayloads = unlessZero(m.KeepPayloads)
+	return u
+}
+
+func (u *QueueUpdate) wire() (patch, error) {
+	p := patch{}
+	p.set(SettingMaxAttempts, u.MaxAttempts)
+	p.set(SettingMaxLeaseExpirations, u.MaxLeaseExpirations)
+	p.set(SettingBackoffInitial, (*v1.Duration)(u.BackoffInitial))
+	p.set(SettingBackoffMax, (*v1.Duration)(u.BackoffMax))
+	p.set(SettingMaxConcurrency, u.MaxConcurrency)
+	p.set(SettingMaxGroupConcurrency, u.MaxGroupConcurrency)
+	p.set(SettingRateLimit, u.RateLimit)
+	p.set(SettingRatePeriod, (*v1.Duration)(u.RatePeriod))
+	p.set(SettingRetention, (*v1.Duration)(u.Retention))
+	p.set(SettingRetentionCount, u.RetentionCount)
+	p.set(SettingOrdered, u.Ordered)
+	p.set(SettingMaxLength, u.MaxLength)
+	p.set(SettingMaxBytes, u.MaxBytes)
+	p.set(SettingGroupRateLimit, u.GroupRateLimit)
+	p.set(SettingGroupRatePeriod, (*v1.Duration)(u.GroupRatePeriod))
+	p.set(SettingKeepPayloads, u.KeepPayloads)
+	return p, p.reset(u.Reset)
+}
+
+// GroupUpdate changes the settings that are not nil, and keeps the others. The store rejects a 0, which
+// would lift a limit: use Reset for that.
+type GroupUpdate struct {
+	// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
+	MaxConcurrency *int
+
+	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+	// 1,000,000.
+	RateLimit *int
+
+	// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
+	// second. At most 1 day.
+	RatePeriod *time.Duration
+
+	// Settings to restore to those of the queue. Resetting a rate limit also resets its period.
+	Reset []Setting
+}
+
+// AsUpdate returns an update with the settings that are not zero, for example to copy them.
+func (m GroupConfig) AsUpdate() (u GroupUpdate) {
+	u.MaxConcurrency = unlessZero(m.MaxConcurrency)
+	u.RateLimit = unlessZero(m.RateLimit)
+	u.RatePeriod = unlessZero(m.RatePeriod)
+	return u
+}
+
+func (u *GroupUpdate) wire() (patch, error) {
+	p := patch{}
+	p.set(SettingMaxConcurrency, u.MaxConcurrency)
+	p.set(SettingRateLimit, u.RateLimit)
+	p.set(SettingRatePeriod, (*v1.Duration)(u.RatePeriod))
+	return p, p.reset(u.Reset)
 }

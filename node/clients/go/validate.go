@@ -18,8 +18,9 @@ const (
 	maxDetailsBytes = 4096
 	minLease        = 100 * time.Millisecond
 	minTimeMs       = 100_000_000_000
-	maxDelay        = 3650 * 24 * time.Hour
 )
+
+const maxDelay = v1.NewTaskDelayMsMax * time.Millisecond
 
 var namePattern = regexp.MustCompile(`^\w[\w.-]{0,62}$`)
 
@@ -30,7 +31,7 @@ func invalid(format string, args ...any) error {
 // validate checks a task where the store cannot: in the outbox, and in a [Recorder].
 func validate(queue string, t *v1.NewTask) error {
 	const maxLease = v1.NewTaskLeaseMsMax * time.Millisecond
-	lease, notBefore, startBy := time.Duration(t.LeaseMs), time.Time(t.NotBeforeMs), time.Time(t.StartByMs)
+	lease, notBefore, expires := time.Duration(t.LeaseMs), startTime(t), time.Time(t.ExpiresMs)
 	labels := strings.Join(t.Labels, "")
 	switch {
 	case !namePattern.MatchString(queue):
@@ -47,17 +48,24 @@ func validate(queue string, t *v1.NewTask) error {
 		return errorf("TOO_LARGE", "labels, traceparent and tracestate together must be at most %d bytes", maxDetailsBytes)
 	case lease != 0 && (lease < minLease || lease > maxLease):
 		return invalid("lease_ms must be %v to %v, or 0 for the default, got %v", minLease, maxLease, lease)
-	case t.RunMsMax < 0:
-		return invalid("run_ms_max must not be negative")
-	case !startBy.IsZero() && startBy.Before(notBefore):
-		return invalid("start_by_ms must not be before not_before_ms")
+	case t.TimeoutMs < 0:
+		return invalid("timeout_ms must not be negative")
+	case t.DelayMs != 0 && !t.NotBeforeMs.IsZero():
+		return invalid("delay_ms cannot be combined with not_before_ms")
+	case time.Duration(t.DelayMs) > maxDelay:
+		return invalid("delay_ms must be at most %v, got %v", maxDelay, time.Duration(t.DelayMs))
+	case !expires.IsZero() && expires.Before(notBefore) && t.DelayMs != 0:
+		return invalid("expires_ms must not be before delay_ms")
+	case !expires.IsZero() && expires.Before(notBefore):
+		return invalid("expires_ms must not be before not_before_ms")
 	case t.Cleanup && t.NeedsSuccess:
 		return invalid("cleanup must not be combined with needs_success")
 	case t.UniqueKey == "" && (t.UniqueRunning || t.Replace):
 		return invalid("unique_key is required with unique_running or Replace")
 	}
+	_, encodingErr := marshalMessage(t)
 	return cmp.Or(
-		checkUTF8(t),
+		encodingErr,
 		checkText("id", maxIDBytes, t.ID),
 		checkText("kind", v1.NewTaskKindBytesMax, t.Kind),
 		checkText("content_type", v1.NewTaskContentTypeBytesMax, t.ContentType),
@@ -65,10 +73,18 @@ func validate(queue string, t *v1.NewTask) error {
 		checkText("group", v1.NewTaskGroupBytesMax, t.Group),
 		checkText("labels", v1.NewTaskLabelsBytesMax, t.Labels...),
 		checkRange("priority", v1.NewTaskPriorityMax, t.Priority),
-		checkRange("attempts_max", v1.NewTaskAttemptsMax, t.AttemptsMax),
+		checkRange("max_attempts", v1.NewTaskAttemptsMax, t.MaxAttempts),
 		checkTime("not_before_ms", notBefore),
-		checkTime("start_by_ms", startBy),
+		checkTime("expires_ms", expires),
 	)
+}
+
+// startTime returns the time until which a task would be delayed if it were created now, or the zero time.
+func startTime(t *v1.NewTask) time.Time {
+	if t.DelayMs != 0 {
+		return time.Now().Add(time.Duration(t.DelayMs))
+	}
+	return time.Time(t.NotBeforeMs)
 }
 
 func checkText(field string, limit int, texts ...string) error {

@@ -113,8 +113,9 @@ func ContextWithStore(ctx context.Context, store *Store) context.Context {
 // until the grace period is over, cancels the rest and releases their tasks. That takes at most 7 seconds longer than
 // the grace period. Handlers get the context's values, but not its cancellation.
 //
-// Run returns nil after a shutdown. It outlasts any outage of the store, and returns an error only if the configuration
-// is invalid or the store rejects its claims, for example for lack of permission.
+// Run returns nil after a shutdown. It outlasts any outage of the store, and waits for one that is too old to be
+// upgraded. It returns an error only if the configuration is invalid or the store rejects its claims, for example for
+// lack of permission.
 func (w *Worker) Run(ctx context.Context) error {
 	w.mu.Lock()
 	handlers := maps.Clone(w.handlers)

@@ -200,3 +200,14 @@ func TestAHandlerGetsTheStoreOfItsWorkerOrRecorder(t *testing.T) {
 		equal(t, try(queue.Result(ctx, store, created.ID)).or(t), want)
 	}
 }
+
+func TestUnknownKindsCanFailAtOnce(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	w := NewWorker(s, WorkerConfig{FailUnknownKinds: true})
+	known := numbers.WithDefaults(Options{Kind: "known"})
+	known.Handle(w, func(context.Context, *Task[int]) (int, error) { return 0, nil })
+	start(ctx, t, w)
+	try(numbers.Create(ctx, s, 1, Options{ID: "a", MaxAttempts: 1})).or(t)
+	_, err := numbers.Result(ctx, s, "a")
+	contains(t, err, "no handler")
+}

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	v1 "taskstore.dev/go/internal/v1"
 )
@@ -103,31 +102,23 @@ func (s Steps) transaction() (Transaction, error) {
 	effects, err := s.Effects()
 	switch {
 	case err != nil:
+		return Transaction{}, err
 	case len(effects) == 0 || slices.ContainsFunc(s.steps[1:], func(one step) bool { return one.options.Parent == "" }):
-		err = invalid("a workflow must end with a single step")
+		return Transaction{}, invalid("a workflow must end with a single step")
 	case len(effects) > maxSteps:
-		err = errorf("TOO_LARGE", "a workflow can have at most %d steps, got %d", maxSteps, len(effects))
+		return Transaction{}, errorf("TOO_LARGE", "a workflow can have at most %d steps, got %d", maxSteps, len(effects))
 	}
-	return Transaction{Effects: effects}, err
+	// If no step had a flag, the store would take the steps for plain dependencies. On a first step, it has no effect.
+	if n := len(effects) - 1; n > 0 && !slices.ContainsFunc(s.steps, step.hasFlag) {
+		first := s.steps[n].createEffect
+		first.options.NeedsSuccess = true
+		effects[n] = first
+	}
+	return Transaction{Effects: effects}, nil
 }
 
-// writeSteps commits the transaction of a workflow. If no step has a flag, it flags a first step, or the store would take
-// the steps for plain dependencies.
-func (s *Store) writeSteps(ctx context.Context, all Steps, plain Transaction) error {
-	hasFlag := func(one step) bool {
-		return one.options.NeedsSuccess || one.options.Cleanup || one.options.WaitsWith != ""
-	}
-	if n := len(all.steps) - 1; n > 0 && !slices.ContainsFunc(all.steps, hasFlag) {
-		first := all.steps[n].createEffect
-		first.options.NeedsSuccess = true
-		_, err := s.Write(ctx, Transaction{Effects: append(plain.Effects[:n:n], first)})
-		// Stores below feature level 8 reject the flag.
-		if e := (*Error)(nil); !errors.As(err, &e) || e.Reason != "FEATURE_NOT_ACTIVE" && e.Reason != "INVALID_FIELD" {
-			return err
-		}
-	}
-	_, err := s.Write(ctx, plain)
-	return err
+func (s step) hasFlag() bool {
+	return s.options.NeedsSuccess || s.options.Cleanup || s.options.WaitsWith != ""
 }
 
 func (s Steps) has(id any) bool {
@@ -144,7 +135,8 @@ func (s *Store) CreateWorkflow(ctx context.Context, first Steps, later ...Steps)
 	if err != nil {
 		return "", err
 	}
-	return all.steps[0].options.ID, s.writeSteps(ctx, all, transaction)
+	_, err = s.Write(ctx, transaction)
+	return all.steps[0].options.ID, err
 }
 
 // EnsureWorkflow is an idempotent [Store.CreateWorkflow]: if a step's id exists, it succeeds and creates nothing. The
@@ -159,12 +151,9 @@ func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps)
 	if !last.hasID {
 		return "", invalid("EnsureWorkflow needs an explicit id on the last step")
 	}
-	if s.recorder != nil {
-		return last.options.ID, s.recorder.writeOnce(ctx, all, transaction)
-	}
-	err = s.writeSteps(ctx, all, transaction)
+	_, err = s.Write(ctx, transaction)
 	// Any other id is that of a task which holds a step's unique key.
-	if e := (*Error)(nil); errors.As(err, &e) && e.Is(ErrDuplicate) && all.has(e.Facts["id"]) {
+	if e, ok := errors.AsType[*Error](err); ok && e.Is(ErrDuplicate) && all.has(e.Facts["id"]) {
 		err = nil
 	}
 	return last.options.ID, err
@@ -176,18 +165,17 @@ func (s *Store) Workflows(ctx context.Context, states ...State) iter.Seq2[Listed
 	return s.listWorkflows(ctx, "states", convert[string](states))
 }
 
-// WorkflowsByStatus is like [Store.Workflows], and selects by status, such as [WorkflowStatusStuck]. It requires feature
-// level 10.
+// WorkflowsByStatus is like [Store.Workflows], and selects by status, such as [WorkflowStatusStuck].
 func (s *Store) WorkflowsByStatus(ctx context.Context, statuses ...WorkflowStatus) iter.Seq2[ListedWorkflow, error] {
 	return s.listWorkflows(ctx, "statuses", convert[string](statuses))
 }
 
 func (s *Store) listWorkflows(ctx context.Context, field string, values []string) iter.Seq2[ListedWorkflow, error] {
 	query := url.Values{}
-	if len(values) > 0 {
-		query.Set(field, strings.Join(values, ","))
+	if err := setList(query, field, values); err != nil {
+		return failedList[ListedWorkflow](err)
 	}
-	return paginate(ctx, s, "/workflows", query, func(page *v1.ListWorkflowsResponse) ([]ListedWorkflow, string) {
+	return s.paginate(ctx, "/workflows", query, func(page *v1.ListWorkflowsResponse) ([]ListedWorkflow, string) {
 		return readAll(page.Workflows, readListedWorkflow), page.NextPageToken
 	})
 }
@@ -201,7 +189,7 @@ type Workflow struct {
 	State State
 	// Steps have their payloads and results. A step comes before those that it waits for.
 	Steps []TaskInfo
-	// Status is what the workflow is doing. Like the next two, it requires feature level 10.
+	// Status is what the workflow is doing.
 	Status WorkflowStatus
 	// FailingStep is the id of a dead-lettered step, or else of a retrying one. FailingError is the start of its error.
 	FailingStep, FailingError string
@@ -225,7 +213,7 @@ func (s *Store) workflow(ctx context.Context, id string, children bool) (workflo
 		workflow.Status, workflow.FailingStep, workflow.FailingError = WorkflowStatus(page.Status), page.FailingStep, page.FailingError
 		return readAll(page.Steps, readTaskInfo), page.NextPageToken
 	}
-	for task, err := range paginate(ctx, s, "/workflows/"+escape(id), query, read) {
+	for task, err := range s.paginate(ctx, "/workflows/"+escape(id), query, read) {
 		if err != nil {
 			return Workflow{}, err
 		}
@@ -242,7 +230,8 @@ func (s *Store) CancelWorkflow(ctx context.Context, id string) (int, error) {
 // ActOnWorkflow retries, cancels or deletes the workflow that a task belongs to, and returns the number of steps
 // changed.
 func (s *Store) ActOnWorkflow(ctx context.Context, action Action, id string) (int, error) {
-	response, err := call[v1.ActResponse](ctx, s, post("/tasks:act", &v1.ActRequest{Action: v1.Enum(action), Workflow: id}))
+	body := &v1.ActRequest{Action: v1.Enum(action), Workflow: id}
+	response, err := s.call[v1.ActResponse](ctx, post("/tasks:act", body))
 	if err != nil {
 		return 0, err
 	}

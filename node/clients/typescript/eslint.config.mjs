@@ -23,11 +23,6 @@ export default defineConfig(
     },
   },
   {
-    // These keep the earlier names working.
-    files: ["src/protocol/v1.ts", "test/{compat*,names.test}.ts"],
-    rules: { "@typescript-eslint/no-deprecated": "off" },
-  },
-  {
     // The application's tests may fake these, except in the worker's thread.
     files: ["src/**/*.ts"],
     ignores: ["src/worker/thread/*"],

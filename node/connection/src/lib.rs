@@ -16,13 +16,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Args)]
 pub struct Connection {
-    /// Client address of a member. Repeat the flag or separate addresses with commas.
+    /// Client address of a member. Repeat the flag or separate addresses with commas. Default: that in the mounted
+    /// Secret, or 127.0.0.1:7400.
     #[arg(
         long = "endpoint",
         value_name = "HOST:PORT",
         global = true,
         value_delimiter = ',',
-        default_value = "127.0.0.1:7400",
         env = "TASKSTORE_ENDPOINTS"
     )]
     pub endpoints: Vec<String>,
@@ -85,20 +85,31 @@ impl Connection {
             }),
             _ => anyhow::bail!("--certificate-file and --key-file must be used together"),
         };
-        let trust = match &self.ca_file {
+        let is_plain = self.endpoints.iter().any(|it| it.starts_with("http://"));
+        let (mounted, mounted_ca) = match Endpoints::mounted() {
+            Some(Endpoints {
+                addresses,
+                trust: Trust::Tls { ca, .. },
+            }) if !is_plain => (addresses, Some(ca)),
+            _ => (vec![format!("127.0.0.1:{DEFAULT_PORT}")], None),
+        };
+        let trust = match self.ca_file.clone().map(Pem::File).or(mounted_ca) {
             None if identity.is_some() => {
                 anyhow::bail!("--certificate-file requires --ca-file, which enables TLS")
             }
             None => Trust::Plain,
-            Some(file) => Trust::Tls {
-                ca: Pem::File(file.clone()),
+            Some(ca) => Trust::Tls {
+                ca,
                 server_name: self.server_name.clone(),
                 identity,
             },
         };
         let is_plain = matches!(trust, Trust::Plain);
-        let addresses = self.endpoints.iter();
-        let addresses = addresses.map(|endpoint| address(endpoint, is_plain));
+        let addresses = match self.endpoints.is_empty() {
+            true => &mounted,
+            false => &self.endpoints,
+        };
+        let addresses = addresses.iter().map(|endpoint| address(endpoint, is_plain));
         Ok(Endpoints {
             addresses: addresses.collect::<anyhow::Result<_>>()?,
             trust,

@@ -89,7 +89,7 @@ pub const ATTEMPTS_DEFAULT: u32 = 40;
 pub const ATTEMPTS_DEFAULT_FIRST: u32 = 10;
 pub const ATTEMPTS_MAX: u32 = NEW_TASK_ATTEMPTS_MAX as u32;
 /// Lease expirations before a task is discarded. A task with more attempts than this gets as many leases as attempts.
-pub const ABANDONMENTS_MAX: u32 = 5;
+pub const LEASE_EXPIRATIONS_MAX: u32 = 5;
 /// How far in the future `not_before` may be: ten years.
 pub const NOT_BEFORE_AHEAD_MS_MAX: u64 = RELEASE_DELAY_MS_MAX;
 /// Tasks per page of a list.
@@ -97,7 +97,7 @@ pub const PAGE_SIZE_MAX: usize = LIST_PAGE_SIZE_MAX as usize;
 pub const PAGE_SIZE_DEFAULT: usize = 100;
 /// Retention of finished tasks: their age, and their count per queue.
 pub const FINISHED_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
-pub const FINISHED_ROWS_MAX: u64 = QUEUE_RULES_KEEP_TASKS_MAX;
+pub const FINISHED_ROWS_MAX: u64 = QUEUE_SETTINGS_RETENTION_COUNT_MAX;
 /// Retention of discarded (dead-lettered) tasks with their payloads: two weeks. Until then they can be retried.
 pub const DISCARDED_AGE_MS_MAX: u64 = 14 * 24 * 3600 * 1000;
 /// Retention of finished tasks once the store is nearly full, long enough for a caller that lost a response to retry

@@ -26,6 +26,9 @@ impl Member {
             ServingState::Sealed => "sealed".into(),
             ServingState::Fenced => "fenced".into(),
             ServingState::AwaitsCheck => "awaiting the successor check".into(),
+            _ if let Some(reason) = self.health.level_too_low() => {
+                return Readiness::NotReady(format!("the store's {reason}"));
+            }
             _ => self.health.phase().name(),
         };
         Readiness::NotReady(format!("the member is {state}"))
@@ -33,12 +36,16 @@ impl Member {
 
     /// If the disk is rejected, the service never opens.
     fn service(&self) -> Result<&Service, Error> {
-        let not_open = || Error::Unavailable {
-            cause: UnavailableCause::NotReady,
-            reason: format!("the member is {}", self.health.phase().name()),
-            retry_after_ms: STARTING_RETRY_MS,
-        };
+        let not_open = || not_ready(format!("the member is {}", self.health.phase().name()));
         self.open.get().map(AsRef::as_ref).ok_or_else(not_open)
+    }
+}
+
+fn not_ready(reason: String) -> Error {
+    Error::Unavailable {
+        cause: UnavailableCause::NotReady,
+        reason,
+        retry_after_ms: STARTING_RETRY_MS,
     }
 }
 
@@ -50,8 +57,12 @@ impl Backend for Member {
         }
     }
 
-    fn feature_level(&self) -> Result<Level, Error> {
-        self.service()?.feature_level()
+    fn check_ready(&self) -> Result<(), Error> {
+        let checked = self.service().and_then(Service::check_ready);
+        checked.map_err(|error| match self.health.level_too_low() {
+            Some(reason) => not_ready(format!("the store's {reason}")),
+            None => error,
+        })
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -70,6 +81,11 @@ impl Backend for Member {
         self.open
             .get()
             .map_or(Ok(()), |it| it.check_leader(request))
+    }
+
+    fn feature_level(&self) -> Level {
+        let running = self.running.get();
+        running.map_or(Level::UNKNOWN, |running| running.service.feature_level())
     }
 
     fn facts(&self) -> Facts {

@@ -69,6 +69,10 @@ pub struct Config {
     pub clients_ca_file: Option<PathBuf>,
     /// Static tokens, one file per token name. Reloaded when they change.
     pub tokens_dir: Option<PathBuf>,
+    /// The Kubernetes Secret with the default token, as `NAMESPACE/NAME`.
+    pub token_secret: Option<String>,
+    /// Whether to serve no client while the store has no access rules.
+    pub requires_rules: bool,
     /// The initial access rules of a standalone store.
     pub access: Option<AccessRow>,
     /// The address of the client and health ports.
@@ -128,6 +132,8 @@ impl Config {
             hosts: Vec::new(),
             clients_ca_file: None,
             tokens_dir: None,
+            token_secret: None,
+            requires_rules: false,
             access: None,
             listen: IpAddr::V6(Ipv6Addr::UNSPECIFIED),
             also_listen: None,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 
 use super::Phase;
+use super::level::LevelTooLow;
 use raft::transport::wire::MemberReport;
 use storage::log_store::LogDisk;
 use storage::version::feature_level_known;
@@ -14,6 +15,8 @@ pub struct Health {
     own: watch::Sender<MemberReport>,
     /// Whether the member has caught up since startup. Only its removal clears this.
     has_caught_up: AtomicBool,
+    /// Why a member that has caught up still waits.
+    level_too_low: watch::Sender<Option<LevelTooLow>>,
     fenced: watch::Sender<bool>,
     log_disk: watch::Sender<Option<LogDisk>>,
     low_disk_bytes: AtomicU64,
@@ -30,6 +33,7 @@ impl Health {
                 version: env!("CARGO_PKG_VERSION").into(),
             }),
             has_caught_up: AtomicBool::default(),
+            level_too_low: watch::Sender::default(),
             fenced: watch::Sender::default(),
             log_disk: watch::Sender::default(),
             low_disk_bytes: AtomicU64::default(),
@@ -67,6 +71,14 @@ impl Health {
     pub fn set_caught_up(&self, has_caught_up: bool) {
         self.has_caught_up.store(has_caught_up, Ordering::Relaxed);
         self.refresh_readiness();
+    }
+
+    pub(super) fn level_too_low(&self) -> Option<LevelTooLow> {
+        *self.level_too_low.borrow()
+    }
+
+    pub(super) fn set_level_too_low(&self, reason: Option<LevelTooLow>) {
+        self.level_too_low.send_replace(reason);
     }
 
     pub(super) fn is_fenced(&self) -> bool {

@@ -1,83 +1,119 @@
-//! Raises the store's feature level once every member supports it. The level never decreases: a build that does not
-//! support it will not start on any of the volumes.
+//! Raises the store's feature level. The level never decreases: a build that does not support it will not start on any
+//! of the volumes.
 //!
-//! A new or standalone store raises its own level before it serves. Otherwise the operator decides when, so that a
-//! restore or failover does not finalize an upgrade.
+//! A leader raises any store to `Level::FIRST_SERVED`, and a new or standalone store as far as its members support.
+//! Otherwise the operator decides when, so that a restore or failover does not finalize an upgrade.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Member;
 use super::config::Config;
 use super::replication::SILENT_FOR;
 use super::running::{AdminError, Running};
-use service::request::Error;
+use raft::consensus::Role;
+use service::level::is_prepared;
+use state::State;
 use state::commands::Command;
-use state::model::{AccessRow, Feature, Level, Quotas, Rejection};
+use state::model::Level;
 use storage::types::MemberId;
 use storage::version::feature_level_known;
 
-/// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
-const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the leader of a new store waits to learn which level its members support.
+const REPORTS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member waits for the store's level and budgets before it logs why it does not serve.
+const WARN_AFTER: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Running {
-    /// Waits until the leader has raised a new store to the highest feature level that all members support, and has set
-    /// its budgets.
-    pub async fn wait_for_initial_level(&self, config: &Config) {
-        let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
-        while let Err(reason) = self
-            .try_initial_level(config)
-            .await
-            .and_then(|()| self.check_budgets())
-        {
-            if Instant::now() >= deadline {
-                tracing::warn!(%reason, "the store is starting at a lower feature level");
-                return;
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("feature level {0} is too low: this version serves only from level {min}", min = Level::FIRST_SERVED)]
+pub struct LevelTooLow(pub Level);
+
+/// Fails unless a member serves at this level.
+pub fn served(level: Level) -> Result<Level, LevelTooLow> {
+    match level >= Level::FIRST_SERVED {
+        true => Ok(level),
+        false => Err(LevelTooLow(level)),
+    }
+}
+
+/// Raises the store to a level that is served, whenever this member leads. Runs until the store has one.
+///
+/// A quorum is enough, because the peer handshake admits no member that lacks `Level::FIRST_SERVED`.
+pub async fn raise_until_served(member: Arc<Member>, running: Arc<Running>) {
+    let mut role = running.consensus.watch_role();
+    while role.wait_for(Role::is_leader).await.is_ok() {
+        let level = match running.feature_level() {
+            Level::FIRST => running.initial_level(&member.config).await,
+            level if level < Level::FIRST_SERVED => Level::FIRST_SERVED,
+            _ => return,
+        };
+        if let Err(error) = running.set_level(level).await {
+            tracing::debug!(%error, "cannot raise the feature level yet");
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+impl Member {
+    /// Waits until the store has the feature level and the budgets that serving requires. Call it once the member has
+    /// caught up.
+    pub async fn wait_until_prepared(&self, running: &Running) {
+        let mut progress = running.state.progress();
+        let mut prepared = async || {
+            let is_done = |state: &State| {
+                let level = state.feature_level();
+                // A new store has no level yet.
+                let too_low = served(level).err().filter(|_| level > Level::FIRST);
+                self.health.set_level_too_low(too_low);
+                is_prepared(state)
+            };
+            while !running.state.read(is_done) && progress.changed().await.is_ok() {}
+        };
+        if timeout(WARN_AFTER, prepared()).await.is_err() {
+            match self.health.level_too_low() {
+                Some(reason) => tracing::warn!(
+                    %reason,
+                    "not serving; raise the store's feature level, or let a member of this version lead"
+                ),
+                None => tracing::warn!(
+                    "not serving until a leader sets the store's feature level and budgets"
+                ),
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            prepared().await;
         }
     }
+}
 
-    fn check_budgets(&self) -> Result<(), AdminError> {
-        let are_due = self.state.read(|state| {
-            let may_have = state.feature_level().has(Feature::Budgets)
-                && !state.takeover_summary().is_sealed();
-            may_have && state.tables().capacity.is_none()
-        });
-        match are_due {
-            true => Err(AdminError::Rejected("no leader has set the budgets".into())),
-            false => Ok(()),
-        }
+impl Running {
+    fn feature_level(&self) -> Level {
+        self.state.read(State::feature_level)
     }
 
-    async fn try_initial_level(&self, config: &Config) -> Result<(), AdminError> {
-        let (level, tasks) = self
-            .state
-            .read(|state| (state.feature_level(), state.task_rows()));
-        if level >= Level::FIRST_HELD && !config.standalone {
-            return Ok(());
+    /// The highest level that all members of a new store support. An unreachable one may support only the lowest.
+    async fn initial_level(&self, config: &Config) -> Level {
+        let (limit, deadline) = (level_limit(config), Instant::now() + REPORTS_TIMEOUT);
+        while limit > Level::FIRST_SERVED && Instant::now() < deadline {
+            match lowest(self.levels_known()) {
+                Ok((_, known)) => return known.min(limit),
+                Err(_) => sleep(POLL_INTERVAL).await,
+            }
         }
-        if self.leads() {
-            let (_, known_by_all) = lowest(self.levels_known())?;
-            let wanted = config.feature_level.unwrap_or(known_by_all);
-            return self.raise_feature_level(known_by_all.min(wanted)).await;
-        }
-        // A member that joins a store in use leaves the level to the operator.
-        let is_settled = level > Level::FIRST || tasks > 0;
-        match is_settled && !self.consensus.others().is_empty() {
-            true => Ok(()),
-            false => Err(AdminError::Rejected(
-                "no leader has raised the level".into(),
-            )),
-        }
+        Level::FIRST_SERVED
+    }
+
+    /// Finalizes an upgrade of a store that has no operator.
+    pub async fn raise_standalone_level(&self, config: &Config) -> Result<(), AdminError> {
+        self.set_level(level_limit(config)).await
     }
 
     /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
     pub async fn raise_feature_level(&self, level: Level) -> Result<(), AdminError> {
+        served(level).map_err(|error| AdminError::Rejected(error.to_string()))?;
         self.require_leader()?;
-        if self.state.read(|state| state.feature_level()) >= level {
+        if self.feature_level() >= level {
             return Ok(());
         }
         let (id, known) = lowest(self.levels_known())?;
@@ -85,68 +121,15 @@ impl Running {
             let reason = format!("member {id} supports up to feature level {known}, not {level}");
             return Err(AdminError::Rejected(reason));
         }
-        self.propose(Command::SetLevel(level)).await?;
-        tracing::info!(level = level.0, "raised the feature level");
-        Ok(())
+        self.set_level(level).await
     }
 
-    /// Sets the access rules. Requires leadership and feature level 5.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
-        self.configure("access rules", Command::SetAccess(access.map(Box::new)))
-            .await
-    }
-
-    /// Replaces the quotas. Requires leadership and feature level 7.
-    pub async fn set_quotas(&self, quotas: Quotas) -> Result<(), AdminError> {
-        self.configure("quotas", Command::SetQuotas(quotas)).await
-    }
-
-    async fn configure(&self, what: &str, command: Command) -> Result<(), AdminError> {
-        self.require_leader()?;
-        match self.propose(command).await {
-            Ok(_) => Ok(()),
-            Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
-                let reason = format!("{what} require feature level {level}");
-                Err(AdminError::Rejected(reason))
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Waits until a new store has the initial access rules that this member was given. No client is served before
-    /// then. Fails if a standalone store's level is too low for them, because nobody would raise it.
-    pub async fn wait_for_initial_access(&self, member: &Member) -> Result<(), AdminError> {
-        while let Some(wanted) = member.bootstrap.initial_access() {
-            let found = self.state.read(|state| state.access().cloned());
-            let is_there = match (&found, &wanted) {
-                (Some(found), Some(wanted)) => {
-                    found.access == wanted.access && found.oidc == wanted.oidc
-                }
-                (found, wanted) => found.is_none() && wanted.is_none(),
-            };
-            if is_there {
-                break;
-            }
-            let level = self.state.read(|state| state.feature_level());
-            if let Some(needed) = wanted.as_ref().map(AccessRow::level)
-                && needed > level
-                && member.config.standalone
-            {
-                return Err(AdminError::Rejected(format!(
-                    "they require feature level {needed}, but the store is at level {level}"
-                )));
-            }
-            if let Err(reason) = self.set_access(wanted).await {
-                tracing::debug!(%reason, "the initial access rules are not applied yet");
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+    async fn set_level(&self, level: Level) -> Result<(), AdminError> {
+        if self.feature_level() < level {
+            self.propose(Command::SetLevel(level)).await?;
+            tracing::info!(level = level.0, "raised the feature level");
         }
         Ok(())
-    }
-
-    pub(super) fn require_leader(&self) -> Result<(), AdminError> {
-        let not_leader = || AdminError::Rejected("this member is not the leader".into());
-        self.leads().then_some(()).ok_or_else(not_leader)
     }
 
     /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
@@ -164,6 +147,12 @@ impl Running {
     }
 }
 
+/// The highest level that a store raises itself to.
+fn level_limit(config: &Config) -> Level {
+    let known = feature_level_known();
+    config.feature_level.map_or(known, |limit| limit.min(known))
+}
+
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
 fn lowest(members: Vec<(MemberId, Option<Level>)>) -> Result<(MemberId, Level), AdminError> {
     let unreachable = |id| AdminError::Rejected(format!("member {id} has not responded recently"));
@@ -171,7 +160,7 @@ fn lowest(members: Vec<(MemberId, Option<Level>)>) -> Result<(MemberId, Level), 
         |(id, known): (MemberId, Option<Level>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
     let levels: Result<Vec<_>, AdminError> = members.into_iter().map(level).collect();
     let lowest = levels?.into_iter().min_by_key(|(_, level)| *level);
-    Ok(lowest.unwrap_or((MemberId(0), Level::FIRST)))
+    Ok(lowest.unwrap_or((MemberId(0), Level::FIRST_SERVED)))
 }
 
 #[cfg(test)]

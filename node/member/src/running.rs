@@ -68,6 +68,11 @@ impl Running {
         matches!(self.consensus.role(), Role::Leads { .. })
     }
 
+    pub(super) fn require_leader(&self) -> Result<(), AdminError> {
+        let not_leader = || AdminError::Rejected("this member is not the leader".into());
+        self.leads().then_some(()).ok_or_else(not_leader)
+    }
+
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Error> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         self.service.propose(command, deadline).await

@@ -13,6 +13,9 @@ pub mod v1;
 /// The protocol as an encoded `google.protobuf.FileDescriptorSet`, with comments and imports.
 pub const DESCRIPTORS: &[u8] = include_bytes!("v1.descriptors");
 
+/// The name under which members know the token that the operator generates for apps.
+pub const DEFAULT_TOKEN_NAME: &str = "default-app";
+
 /// Maximum size of the error text that the store keeps for a failed attempt.
 pub const ERROR_BYTES_MAX: usize = 4_096;
 /// Maximum size of a request on a `Calls` stream. A larger one would delay the calls behind it.

@@ -62,7 +62,7 @@ pub struct MemberStatus {
     /// Set only if Raft is running and the store has taken part in a split, as far as this member has applied the log.
     #[prost(message, optional, tag = "18")]
     pub ownership: ::core::option::Option<Ownership>,
-    /// Set only if Raft is running and the store has budgets, which requires feature level 7. Up to a second old.
+    /// Set only if Raft is running and the store has budgets. Up to a second old.
     #[prost(message, optional, tag = "19")]
     pub capacity: ::core::option::Option<CapacityStatus>,
     /// Size of the member's file system while its free space nears the high-water mark. Otherwise 0.
@@ -75,15 +75,13 @@ pub struct MemberStatus {
     /// ten, until 30 seconds after it returns.
     #[prost(bool, tag = "22")]
     pub disk_stalled: bool,
-    /// The binary has the flag --stop-before. Earlier versions exit if they are given it.
+    /// Always set: the binary has the flag --stop-before.
     #[prost(bool, tag = "23")]
     pub supports_stop_before: bool,
     /// A sync or a write has not returned for 30 seconds, so this member acknowledges nothing. A hung read does not set it.
-    /// Earlier versions never set it.
     #[prost(bool, tag = "24")]
     pub sync_hung: bool,
-    /// This member is the leader, and has committed nothing for 30 seconds although entries wait. Earlier versions never
-    /// set it.
+    /// This member is the leader, and has committed nothing for 30 seconds although entries wait.
     #[prost(bool, tag = "25")]
     pub commit_stalled: bool,
 }
@@ -305,7 +303,7 @@ pub struct RaftStatus {
     #[prost(message, repeated, tag = "13")]
     pub catching_up: ::prost::alloc::vec::Vec<CatchUp>,
     /// The state's hash after each entry that took lease time into a new minute, so all members hash at the same indexes.
-    /// The last 16 that this process has applied, oldest first. Earlier versions report none.
+    /// The last 16 that this process has applied, oldest first.
     #[prost(message, repeated, tag = "14")]
     pub recent_hashes: ::prost::alloc::vec::Vec<StateHash>,
 }
@@ -384,7 +382,7 @@ pub struct CatchUp {
     #[prost(uint64, tag = "7")]
     pub member_id: u64,
     /// The peer has stored or applied something in the last 30 seconds. Unlike the state, this ignores whether its disk
-    /// counts as stalled. Earlier versions never set it.
+    /// counts as stalled.
     #[prost(bool, tag = "8")]
     pub advancing: bool,
 }
@@ -954,7 +952,7 @@ pub struct FindPredecessorsRequest {
     /// The store is about to start, so a member that does not run Raft yet writes its record too.
     #[prost(bool, tag = "4")]
     pub starts_empty: bool,
-    /// The caller reads `Predecessor.problem`. Otherwise such a predecessor fails the call.
+    /// Must be set: the caller reads `Predecessor.problem`.
     #[prost(bool, tag = "5")]
     pub accepts_problems: bool,
 }
@@ -972,7 +970,7 @@ impl ::prost::Name for FindPredecessorsRequest {
 pub struct FindPredecessorsResponse {
     #[prost(message, repeated, tag = "1")]
     pub predecessors: ::prost::alloc::vec::Vec<Predecessor>,
-    /// The member has written its store's record. Earlier versions write none, and search slowly.
+    /// The member has written its store's record.
     #[prost(bool, tag = "2")]
     pub recorded: bool,
 }
@@ -1091,7 +1089,6 @@ impl ::prost::Name for ShipLogRequest {
         "/taskstore.v1.ShipLogRequest".into()
     }
 }
-#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogShipped {
     /// Last entry in the bucket. Absent until the member has found the end of the shipped log.
@@ -1106,11 +1103,6 @@ pub struct LogShipped {
     /// Why shipping is stalled. Empty if it is working or about to start.
     #[prost(string, tag = "4")]
     pub problem: ::prost::alloc::string::String,
-    /// The newest of `gaps`. 0 if there is none.
-    #[prost(uint64, tag = "5")]
-    pub gap_from_ms: u64,
-    #[prost(uint64, tag = "6")]
-    pub gap_to_ms: u64,
     /// No pending entry has been shipped yet: the member is still finding the end of the shipped log, or writing a base
     /// backup.
     #[prost(bool, tag = "7")]
@@ -1387,7 +1379,6 @@ pub struct Access {
     /// the current issuer once it is replaced.
     #[prost(string, tag = "4")]
     pub revoked: ::prost::alloc::string::String,
-    /// From feature level 9 on.
     #[prost(message, optional, tag = "5")]
     pub oidc: ::core::option::Option<OidcProvider>,
 }
@@ -1421,7 +1412,7 @@ pub struct OidcProvider {
     /// Empty means `groups`.
     #[prost(string, tag = "5")]
     pub groups_claim: ::prost::alloc::string::String,
-    /// Other accepted audiences. From feature level 10 on.
+    /// Other accepted audiences.
     #[prost(string, repeated, tag = "6")]
     pub extra_audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1681,6 +1672,9 @@ pub struct StandbyStatus {
     /// How long the failover waits for the seal; 0 until it does. Below feature level 7, this includes the rest of a drain.
     #[prost(uint64, tag = "8")]
     pub failover_wait_ms: u64,
+    /// The primary had no access rules at the last applied entry.
+    #[prost(bool, tag = "9")]
+    pub primary_open: bool,
 }
 impl ::prost::Name for StandbyStatus {
     const NAME: &'static str = "StandbyStatus";
@@ -2131,7 +2125,7 @@ pub struct NewTask {
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "8")]
-    pub attempts_max: u32,
+    pub max_attempts: u32,
     /// Deduplication key: if a task with this key is already waiting in the queue, nothing is created and the response has
     /// that task's id.
     ///
@@ -2161,11 +2155,11 @@ pub struct NewTask {
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout.
     #[prost(uint64, tag = "15")]
-    pub run_ms_max: u64,
+    pub timeout_ms: u64,
     /// Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
     /// means never.
     #[prost(uint64, tag = "16")]
-    pub start_by_ms: u64,
+    pub expires_ms: u64,
     /// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried.
     #[prost(bool, tag = "17")]
     pub needs_success: bool,
@@ -2176,6 +2170,11 @@ pub struct NewTask {
     /// come earlier in the same transaction, and its children later.
     #[prost(string, tag = "19")]
     pub waits_with: ::prost::alloc::string::String,
+    /// Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes not_before_ms.
+    ///
+    /// At most 3,650 days.
+    #[prost(uint64, tag = "20")]
+    pub delay_ms: u64,
     /// Trace context: the W3C traceparent header.
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
@@ -2217,7 +2216,7 @@ pub struct Task {
     pub lease_ms: u64,
     /// Maximum attempts before the task is dead-lettered.
     #[prost(uint32, tag = "10")]
-    pub attempts_max: u32,
+    pub max_attempts: u32,
     /// Current state. DISCARDED is the dead-letter state.
     #[prost(enumeration = "TaskState", tag = "11")]
     pub state: i32,
@@ -2226,7 +2225,7 @@ pub struct Task {
     pub attempts: u32,
     /// Number of lease expirations.
     #[prost(uint32, tag = "13")]
-    pub abandonments: u32,
+    pub lease_expirations: u32,
     /// Unix time in milliseconds at which the task was created.
     #[prost(uint64, tag = "14")]
     pub created_ms: u64,
@@ -2277,11 +2276,11 @@ pub struct Task {
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Timeout of each attempt; 0 means no timeout.
     #[prost(uint64, tag = "31")]
-    pub run_ms_max: u64,
+    pub timeout_ms: u64,
     /// Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
     /// means never.
     #[prost(uint64, tag = "32")]
-    pub start_by_ms: u64,
+    pub expires_ms: u64,
     /// Whether the task runs only if all its children complete.
     #[prost(bool, tag = "33")]
     pub needs_success: bool,
@@ -2482,12 +2481,12 @@ pub struct ClaimRequest {
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "3")]
-    pub tasks_max: u32,
+    pub max_tasks: u32,
     /// Maximum total payload size; 0 means the server's limit. The first task is returned even if it is larger.
     ///
     /// At most 3 MiB.
     #[prost(uint64, tag = "4")]
-    pub bytes_max: u64,
+    pub max_bytes: u64,
     /// Long polling: how long to wait for the first task.
     ///
     /// At most 60,000 ms.
@@ -2700,7 +2699,6 @@ pub struct SettleResponse {
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// Set by a cancel if other steps of the task's workflow can still run. To stop them too, cancel the workflow.
-    /// Requires feature level 10.
     #[prost(bool, tag = "3")]
     pub workflow_continues: bool,
 }
@@ -2844,6 +2842,9 @@ pub struct CheckLeasesResponse {
     /// Ids of the tasks whose lease has ended without a settle, as by a cancellation.
     #[prost(string, repeated, tag = "1")]
     pub ended: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Ids of the tasks whose queue or group is paused. A worker releases those that it has not started.
+    #[prost(string, repeated, tag = "2")]
+    pub paused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for CheckLeasesResponse {
     const NAME: &'static str = "CheckLeasesResponse";
@@ -2912,21 +2913,21 @@ pub struct Filter {
     /// Queue to select tasks from.
     #[prost(string, tag = "1")]
     pub queue: ::prost::alloc::string::String,
-    /// Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`,
-    /// DISCARDED for any other retry, and otherwise all.
+    /// Only tasks in these states. Defaults to RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, to
+    /// DISCARDED for any other retry, and otherwise to all.
     #[prost(enumeration = "TaskState", repeated, tag = "2")]
     pub states: ::prost::alloc::vec::Vec<i32>,
     /// Only tasks of this kind.
     ///
     /// At most 128 bytes, no control characters.
-    #[prost(string, tag = "3")]
-    pub kind: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
     /// Unix time in milliseconds: only tasks that finished at or after it.
-    #[prost(uint64, tag = "4")]
-    pub finished_from_ms: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub finished_from_ms: ::core::option::Option<u64>,
     /// Unix time in milliseconds: only tasks that finished before it.
-    #[prost(uint64, tag = "5")]
-    pub finished_before_ms: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub finished_before_ms: ::core::option::Option<u64>,
     /// Only tasks that have all of these labels.
     ///
     /// At most 8 items. Each at most 128 bytes, no control characters.
@@ -2935,29 +2936,32 @@ pub struct Filter {
     /// Only tasks in this group.
     ///
     /// At most 128 bytes, no control characters.
-    #[prost(string, tag = "7")]
-    pub group: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "7")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
     /// Only tasks whose last error contains this text, ignoring ASCII case.
     ///
     /// At most 256 bytes.
-    #[prost(string, tag = "8")]
-    pub error: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "8")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
     /// Only tasks whose last error has this fingerprint, which identifies a failure group.
-    #[prost(string, tag = "9")]
-    pub fingerprint: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "9")]
+    pub fingerprint: ::core::option::Option<::prost::alloc::string::String>,
     /// Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
     /// counts, or else its creation.
-    #[prost(uint64, tag = "10")]
-    pub since_ms: u64,
+    #[prost(uint64, optional, tag = "10")]
+    pub since_ms: ::core::option::Option<u64>,
     /// Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or
     /// else its creation.
-    #[prost(uint64, tag = "11")]
-    pub before_ms: u64,
+    #[prost(uint64, optional, tag = "11")]
+    pub before_ms: ::core::option::Option<u64>,
     /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
     ///
     /// At most 256 bytes.
-    #[prost(string, tag = "12")]
-    pub payload_contains: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "12")]
+    pub payload_contains: ::core::option::Option<::prost::alloc::string::String>,
+    /// Confirms a wide action: a cancel or delete of a whole queue, or a delete by since_ms or before_ms in every state.
+    #[prost(bool, tag = "13")]
+    pub all: bool,
 }
 impl ::prost::Name for Filter {
     const NAME: &'static str = "Filter";
@@ -3003,6 +3007,15 @@ pub struct CountResponse {
     /// How many of them a delete would remove although a workflow still needs them.
     #[prost(uint64, tag = "4")]
     pub needed: u64,
+    /// The store's revision when the count began. Pass it as the action's max_revision.
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
+    /// Number of matching tasks that the action would leave alone, as in its response. They are not among `tasks`.
+    #[prost(uint64, tag = "6")]
+    pub spared: u64,
+    /// The highest lease token of the running tasks among them. Pass it as the action's max_lease_token.
+    #[prost(uint64, tag = "7")]
+    pub max_lease_token: u64,
 }
 impl ::prost::Name for CountResponse {
     const NAME: &'static str = "CountResponse";
@@ -3107,6 +3120,14 @@ pub struct ActRequest {
     /// dead-lettered or cancelled.
     #[prost(string, tag = "5")]
     pub workflow: ::prost::alloc::string::String,
+    /// Protects tasks that were created or changed after this revision, such as that of a count. A filter skips them. An
+    /// id, or a whole workflow, is rejected with REVISION_MISMATCH.
+    #[prost(uint64, optional, tag = "6")]
+    pub max_revision: ::core::option::Option<u64>,
+    /// With max_revision: a task that still runs under a lease token up to this one has not changed, even if its worker
+    /// has renewed the lease or reported progress since.
+    #[prost(uint64, optional, tag = "7")]
+    pub max_lease_token: ::core::option::Option<u64>,
 }
 impl ::prost::Name for ActRequest {
     const NAME: &'static str = "ActRequest";
@@ -3129,11 +3150,11 @@ pub struct ActResponse {
     /// True if the call ran out of time before it reached every matching task. Repeat it to continue.
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// Number of matching tasks that a delete by filter has kept, because a workflow still needs them.
+    /// Number of matching tasks that were left alone. A delete by filter keeps those that a workflow still needs. A retry
+    /// skips expired ones, unless the filter has `error` or `fingerprint`.
     #[prost(uint64, tag = "4")]
     pub spared: u64,
-    /// Number of tasks that a delete by filter has removed although a workflow still needed them. Requires feature level
-    /// 10.
+    /// Number of tasks that a delete by filter has removed although a workflow still needed them.
     #[prost(uint64, tag = "5")]
     pub needed: u64,
 }
@@ -3207,8 +3228,8 @@ pub struct ListRequest {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
-    /// Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, and
-    /// otherwise all.
+    /// Only tasks in these states. Defaults to RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, and
+    /// otherwise to all.
     #[prost(enumeration = "TaskState", repeated, tag = "3")]
     pub states: ::prost::alloc::vec::Vec<i32>,
     /// Page size; 0 means 100.
@@ -3233,37 +3254,37 @@ pub struct ListRequest {
     /// Only tasks of this kind.
     ///
     /// At most 128 bytes, no control characters.
-    #[prost(string, tag = "9")]
-    pub kind: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "9")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
     /// Only tasks in this group.
     ///
     /// At most 128 bytes, no control characters.
-    #[prost(string, tag = "10")]
-    pub group: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "10")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
     /// Only tasks whose last error contains this text, ignoring ASCII case.
     ///
     /// At most 256 bytes.
-    #[prost(string, tag = "11")]
-    pub error: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "11")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
     /// Only tasks whose last error has this fingerprint, which identifies a failure group.
-    #[prost(string, tag = "12")]
-    pub fingerprint: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "12")]
+    pub fingerprint: ::core::option::Option<::prost::alloc::string::String>,
     /// Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
     /// counts, or else its creation.
-    #[prost(uint64, tag = "13")]
-    pub since_ms: u64,
+    #[prost(uint64, optional, tag = "13")]
+    pub since_ms: ::core::option::Option<u64>,
     /// Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or
     /// else its creation.
-    #[prost(uint64, tag = "14")]
-    pub before_ms: u64,
+    #[prost(uint64, optional, tag = "14")]
+    pub before_ms: ::core::option::Option<u64>,
     /// List the most recently created tasks first.
     #[prost(bool, tag = "15")]
     pub newest_first: bool,
     /// Only tasks whose payload is still stored and contains this text, ignoring ASCII case.
     ///
     /// At most 256 bytes.
-    #[prost(string, tag = "16")]
-    pub payload_contains: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "16")]
+    pub payload_contains: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for ListRequest {
     const NAME: &'static str = "ListRequest";
@@ -3359,6 +3380,9 @@ pub struct Workflow {
     /// The first 256 bytes of that step's error.
     #[prost(string, tag = "8")]
     pub failing_error: ::prost::alloc::string::String,
+    /// The store's revision when this page was read. Pass it as an action's max_revision.
+    #[prost(uint64, tag = "9")]
+    pub revision: u64,
 }
 impl ::prost::Name for Workflow {
     const NAME: &'static str = "Workflow";
@@ -3385,7 +3409,7 @@ pub struct ListWorkflowsRequest {
     /// The next_page_token of the previous page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Only workflows with these statuses. An older store, which reports no status, may ignore this.
+    /// Only workflows with these statuses.
     #[prost(enumeration = "WorkflowStatus", repeated, tag = "5")]
     pub statuses: ::prost::alloc::vec::Vec<i32>,
 }
@@ -3525,7 +3549,7 @@ pub struct QueueStatsResponse {
     pub failed_total: u64,
     /// Lease expirations.
     #[prost(uint64, tag = "10")]
-    pub abandoned_total: u64,
+    pub lease_expirations_total: u64,
     #[prost(uint64, tag = "11")]
     pub discarded_total: u64,
     #[prost(uint64, tag = "12")]
@@ -3618,7 +3642,7 @@ pub struct ListedQueue {
     pub paused: bool,
     /// Whether the queue has non-default settings.
     #[prost(bool, tag = "6")]
-    pub has_rules: bool,
+    pub has_settings: bool,
     /// Queue length limit; 0 means unlimited.
     #[prost(uint64, tag = "7")]
     pub max_length: u64,
@@ -3817,6 +3841,9 @@ pub struct FieldLimit {
     /// The list must have at least one item.
     #[prost(bool, tag = "7")]
     pub non_empty: bool,
+    /// A value that is present must not be empty, 0 or null, because an unset variable would widen the request.
+    #[prost(bool, tag = "8")]
+    pub omit_if_empty: bool,
 }
 impl ::prost::Name for FieldLimit {
     const NAME: &'static str = "FieldLimit";
@@ -3937,6 +3964,8 @@ pub enum Wait {
     Rate = 8,
     /// Other tasks are ahead in the queue.
     Turn = 9,
+    /// Crash isolation: the task's leases keep expiring, and each worker that asked already runs another such task.
+    Isolation = 10,
 }
 impl Wait {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3955,6 +3984,7 @@ impl Wait {
             Self::GroupLimit => "WAIT_GROUP_LIMIT",
             Self::Rate => "WAIT_RATE",
             Self::Turn => "WAIT_TURN",
+            Self::Isolation => "WAIT_ISOLATION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3970,6 +4000,7 @@ impl Wait {
             "WAIT_GROUP_LIMIT" => Some(Self::GroupLimit),
             "WAIT_RATE" => Some(Self::Rate),
             "WAIT_TURN" => Some(Self::Turn),
+            "WAIT_ISOLATION" => Some(Self::Isolation),
             _ => None,
         }
     }
@@ -4011,7 +4042,7 @@ impl Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum WorkflowStatus {
-    /// An older store reports no status. Nor does a list of children.
+    /// A list of children reports no status.
     Unspecified = 0,
     /// Unfinished, with a step that is retrying or dead-lettered.
     Failing = 1,
@@ -4291,8 +4322,8 @@ pub mod effect {
         Acquire(super::Acquire),
         #[prost(message, tag = "5")]
         Create(super::CreateTask),
-        /// Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which
-        /// commits progress atomically with the other effects.
+        /// Settles a task, or extends or releases a lease. An extend can report progress, which is committed atomically
+        /// with the other effects.
         #[prost(message, tag = "6")]
         Settle(super::Settle),
     }
@@ -4391,7 +4422,7 @@ pub struct Acquire {
     pub lease_ms: u64,
     /// Ephemeral record: delete it when the lease ends. Otherwise its value is kept for the next holder.
     #[prost(bool, tag = "4")]
-    pub drop: bool,
+    pub ephemeral: bool,
 }
 impl ::prost::Name for Acquire {
     const NAME: &'static str = "Acquire";
@@ -4560,11 +4591,11 @@ pub struct PutRecordRequest {
     /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
-    /// Time to live (TTL); 0 means the record never expires.
+    /// Time to live (TTL). Without it, the record never expires.
     ///
     /// At most 3,650 days.
-    #[prost(uint64, tag = "4")]
-    pub ttl_ms: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub ttl_ms: ::core::option::Option<u64>,
     /// Your lease token. Only the holder can change a leased record.
     #[prost(uint64, tag = "5")]
     pub lease_token: u64,
@@ -4655,7 +4686,7 @@ pub struct AcquireRecordRequest {
     pub lease_ms: u64,
     /// Ephemeral record: delete it when the lease ends. Otherwise its value is kept for the next holder.
     #[prost(bool, tag = "5")]
-    pub drop: bool,
+    pub ephemeral: bool,
     /// How long to wait for the record to become free.
     ///
     /// At most 60,000 ms.
@@ -4783,54 +4814,54 @@ impl ::prost::Name for WriteResult {
 }
 /// Queue settings. 0 selects the default, which is unlimited unless stated otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct QueueRules {
+pub struct QueueSettings {
     /// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "1")]
-    pub attempts_max: u32,
+    pub max_attempts: u32,
     /// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if that
     /// is higher.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "2")]
-    pub crashes_max: u32,
+    pub max_lease_expirations: u32,
     /// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "3")]
-    pub retry_ms_first: u64,
+    pub backoff_initial_ms: u64,
     /// Maximum backoff between attempts. Defaults to 1 hour.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
-    pub retry_ms_max: u64,
+    pub backoff_max_ms: u64,
     /// Concurrency limit: the maximum number of running tasks, across all workers.
     #[prost(uint32, tag = "5")]
-    pub running_max: u32,
+    pub max_concurrency: u32,
     /// Concurrency limit per group: the maximum number of running tasks in each group.
     #[prost(uint32, tag = "6")]
-    pub group_running_max: u32,
+    pub max_group_concurrency: u32,
     /// Rate limit: the maximum number of attempts started per period, in a sliding window.
     ///
     /// At most 1,000,000.
     #[prost(uint32, tag = "7")]
-    pub starts_max: u32,
+    pub rate_limit: u32,
     /// Rate limit period. Defaults to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "8")]
-    pub starts_per_ms: u64,
+    pub rate_period_ms: u64,
     /// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner.
     ///
     /// At most 90 days.
     #[prost(uint64, tag = "9")]
-    pub keep_ms: u64,
+    pub retention_ms: u64,
     /// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum.
     ///
     /// At most 1,000,000.
     #[prost(uint64, tag = "10")]
-    pub keep_tasks: u64,
+    pub retention_count: u64,
     /// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
     /// finishes. Can be changed only while the queue has no unfinished tasks.
     #[prost(bool, tag = "11")]
@@ -4847,25 +4878,25 @@ pub struct QueueRules {
     ///
     /// At most 1,000,000.
     #[prost(uint32, tag = "14")]
-    pub group_starts_max: u32,
+    pub group_rate_limit: u32,
     /// Period of the rate limit per group. Defaults to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "15")]
-    pub group_starts_per_ms: u64,
+    pub group_rate_period_ms: u64,
     /// Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take only
     /// spare storage, and are the first history to be evicted.
     #[prost(bool, tag = "16")]
     pub keep_payloads: bool,
 }
-impl ::prost::Name for QueueRules {
-    const NAME: &'static str = "QueueRules";
+impl ::prost::Name for QueueSettings {
+    const NAME: &'static str = "QueueSettings";
     const PACKAGE: &'static str = "taskstore.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "taskstore.v1.QueueRules".into()
+        "taskstore.v1.QueueSettings".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/taskstore.v1.QueueRules".into()
+        "/taskstore.v1.QueueSettings".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4878,7 +4909,7 @@ pub struct Queue {
     pub paused: bool,
     /// Queue settings.
     #[prost(message, optional, tag = "4")]
-    pub rules: ::core::option::Option<QueueRules>,
+    pub settings: ::core::option::Option<QueueSettings>,
     #[prost(message, optional, tag = "5")]
     pub stats: ::core::option::Option<QueueStatsResponse>,
 }
@@ -4917,7 +4948,7 @@ pub struct SetQueueRequest {
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
-    pub rules: ::core::option::Option<QueueRules>,
+    pub settings: ::core::option::Option<QueueSettings>,
 }
 impl ::prost::Name for SetQueueRequest {
     const NAME: &'static str = "SetQueueRequest";
@@ -4927,6 +4958,31 @@ impl ::prost::Name for SetQueueRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.SetQueueRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateQueueRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub queue: ::prost::alloc::string::String,
+    /// The settings to change. Those that are 0 or false here stay as they are.
+    #[prost(message, optional, tag = "3")]
+    pub settings: ::core::option::Option<QueueSettings>,
+    /// Names of the settings to restore to their defaults. Resetting a rate limit also resets its period.
+    ///
+    /// At most 100 items.
+    #[prost(string, repeated, tag = "4")]
+    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for UpdateQueueRequest {
+    const NAME: &'static str = "UpdateQueueRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.UpdateQueueRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.UpdateQueueRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4987,29 +5043,29 @@ impl ::prost::Name for DeleteQueueRequest {
 }
 /// The limits of one group. 0 selects the queue's setting.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupLimits {
+pub struct GroupSettings {
     /// Concurrency limit: the maximum number of running tasks. A FIFO group always runs one.
     #[prost(uint32, tag = "1")]
-    pub running_max: u32,
+    pub max_concurrency: u32,
     /// Rate limit: the maximum number of attempts started per period, in a sliding window.
     ///
     /// At most 1,000,000.
     #[prost(uint32, tag = "2")]
-    pub starts_max: u32,
+    pub rate_limit: u32,
     /// Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "3")]
-    pub starts_per_ms: u64,
+    pub rate_period_ms: u64,
 }
-impl ::prost::Name for GroupLimits {
-    const NAME: &'static str = "GroupLimits";
+impl ::prost::Name for GroupSettings {
+    const NAME: &'static str = "GroupSettings";
     const PACKAGE: &'static str = "taskstore.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "taskstore.v1.GroupLimits".into()
+        "taskstore.v1.GroupSettings".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/taskstore.v1.GroupLimits".into()
+        "/taskstore.v1.GroupSettings".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5018,7 +5074,7 @@ pub struct Group {
     pub group: ::prost::alloc::string::String,
     /// The group's own limits.
     #[prost(message, optional, tag = "2")]
-    pub limits: ::core::option::Option<GroupLimits>,
+    pub settings: ::core::option::Option<GroupSettings>,
     #[prost(bool, tag = "3")]
     pub paused: bool,
     /// Unix time in milliseconds at which a timed pause ends.
@@ -5058,8 +5114,8 @@ pub struct ListGroupsRequest {
     /// Return only this group, even if it has no tasks.
     ///
     /// At most 128 bytes, no control characters.
-    #[prost(string, tag = "3")]
-    pub group: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
     /// List the groups that have their own limits or are paused, sorted by name. Only this list is paginated.
     #[prost(bool, tag = "4")]
     pub overridden: bool,
@@ -5116,7 +5172,7 @@ pub struct SetGroupRequest {
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
-    pub limits: ::core::option::Option<GroupLimits>,
+    pub settings: ::core::option::Option<GroupSettings>,
 }
 impl ::prost::Name for SetGroupRequest {
     const NAME: &'static str = "SetGroupRequest";
@@ -5126,6 +5182,36 @@ impl ::prost::Name for SetGroupRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.SetGroupRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateGroupRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub queue: ::prost::alloc::string::String,
+    /// Group name.
+    ///
+    /// At most 128 bytes, no control characters.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// The limits to change. Those that are 0 here stay as they are.
+    #[prost(message, optional, tag = "4")]
+    pub settings: ::core::option::Option<GroupSettings>,
+    /// Names of the limits to restore to the queue's. Resetting the rate limit also resets its period.
+    ///
+    /// At most 100 items.
+    #[prost(string, repeated, tag = "5")]
+    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for UpdateGroupRequest {
+    const NAME: &'static str = "UpdateGroupRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.UpdateGroupRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.UpdateGroupRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5369,13 +5455,13 @@ pub struct SetScheduleRequest {
     /// Interval between ticks, at least 1 second. The first tick is one interval after the schedule is set.
     #[prost(uint64, tag = "6")]
     pub every_ms: u64,
-    /// Task template, without id, not_before_ms, start_by_ms or parent, and with a payload of at most 64 KiB. With a
+    /// Task template, without an id, delay, expiration or parent, and with a payload of at most 64 KiB. With a
     /// unique_key, a tick is skipped while a task with that key is waiting in the queue.
     #[prost(message, optional, tag = "7")]
     pub task: ::core::option::Option<NewTask>,
-    /// Pause the schedule. Ticks missed while it is paused are not caught up.
-    #[prost(bool, tag = "8")]
-    pub paused: bool,
+    /// Pause or resume the schedule. If unset, a paused schedule stays paused.
+    #[prost(bool, optional, tag = "8")]
+    pub paused: ::core::option::Option<bool>,
     /// Set by the operator, with `paused`. The TaskStoreNamespace that declares the schedule next will resume it.
     #[prost(string, tag = "9")]
     pub paused_by: ::prost::alloc::string::String,
@@ -5388,6 +5474,42 @@ impl ::prost::Name for SetScheduleRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.SetScheduleRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseScheduleRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// Schedule name.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PauseScheduleRequest {
+    const NAME: &'static str = "PauseScheduleRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.PauseScheduleRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.PauseScheduleRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeScheduleRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// Schedule name.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ResumeScheduleRequest {
+    const NAME: &'static str = "ResumeScheduleRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ResumeScheduleRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ResumeScheduleRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5498,6 +5620,7 @@ pub mod bounds {
     pub const NEW_TASK_GROUP_BYTES_MAX: usize = 128;
     pub const NEW_TASK_LABELS_MAX: usize = 8;
     pub const NEW_TASK_LABELS_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_DELAY_MS_MAX: u64 = 315360000000;
     pub const CREATE_BATCH_TASKS_MAX: usize = 1000;
     pub const CLAIM_QUEUES_MAX: usize = 128;
     pub const CLAIM_TASKS_MAX: u64 = 1000;
@@ -5557,21 +5680,24 @@ pub mod bounds {
     pub const ACQUIRE_RECORD_WAIT_MS_MAX: u64 = 60000;
     pub const ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
     pub const WRITE_BATCH_WRITES_MAX: usize = 256;
-    pub const QUEUE_RULES_ATTEMPTS_MAX: u64 = 1000;
-    pub const QUEUE_RULES_CRASHES_MAX: u64 = 1000;
-    pub const QUEUE_RULES_RETRY_MS_FIRST_MAX: u64 = 315360000000;
-    pub const QUEUE_RULES_RETRY_MS_MAX: u64 = 315360000000;
-    pub const QUEUE_RULES_STARTS_MAX: u64 = 1000000;
-    pub const QUEUE_RULES_STARTS_PER_MS_MAX: u64 = 86400000;
-    pub const QUEUE_RULES_KEEP_MS_MAX: u64 = 7776000000;
-    pub const QUEUE_RULES_KEEP_TASKS_MAX: u64 = 1000000;
-    pub const QUEUE_RULES_GROUP_STARTS_MAX: u64 = 1000000;
-    pub const QUEUE_RULES_GROUP_STARTS_PER_MS_MAX: u64 = 86400000;
-    pub const GROUP_LIMITS_STARTS_MAX: u64 = 1000000;
-    pub const GROUP_LIMITS_STARTS_PER_MS_MAX: u64 = 86400000;
+    pub const QUEUE_SETTINGS_ATTEMPTS_MAX: u64 = 1000;
+    pub const QUEUE_SETTINGS_LEASE_EXPIRATIONS_MAX: u64 = 1000;
+    pub const QUEUE_SETTINGS_BACKOFF_INITIAL_MS_MAX: u64 = 315360000000;
+    pub const QUEUE_SETTINGS_BACKOFF_MS_MAX: u64 = 315360000000;
+    pub const QUEUE_SETTINGS_RATE_LIMIT_MAX: u64 = 1000000;
+    pub const QUEUE_SETTINGS_RATE_PERIOD_MS_MAX: u64 = 86400000;
+    pub const QUEUE_SETTINGS_RETENTION_MS_MAX: u64 = 7776000000;
+    pub const QUEUE_SETTINGS_RETENTION_COUNT_MAX: u64 = 1000000;
+    pub const QUEUE_SETTINGS_GROUP_RATE_LIMIT_MAX: u64 = 1000000;
+    pub const QUEUE_SETTINGS_GROUP_RATE_PERIOD_MS_MAX: u64 = 86400000;
+    pub const UPDATE_QUEUE_RESET_MAX: usize = 100;
+    pub const GROUP_SETTINGS_RATE_LIMIT_MAX: u64 = 1000000;
+    pub const GROUP_SETTINGS_RATE_PERIOD_MS_MAX: u64 = 86400000;
     pub const LIST_GROUPS_GROUP_BYTES_MAX: usize = 128;
     pub const LIST_GROUPS_PAGE_SIZE_MAX: u64 = 1000;
     pub const SET_GROUP_GROUP_BYTES_MAX: usize = 128;
+    pub const UPDATE_GROUP_GROUP_BYTES_MAX: usize = 128;
+    pub const UPDATE_GROUP_RESET_MAX: usize = 100;
     pub const PAUSE_GROUP_GROUP_BYTES_MAX: usize = 128;
     pub const PAUSE_GROUP_DURATION_MS_MAX: u64 = 315360000000;
     pub const RESUME_GROUP_GROUP_BYTES_MAX: usize = 128;

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use super::transport::append::outcome_in;
 use super::transport::append_stream;
-use super::transport::frame::{FrameError, Tag, decode, decode_whole, encoded};
+use super::transport::frame::{FrameError, Tag, decode_whole, encoded};
 use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotData};
@@ -155,10 +155,9 @@ impl<S: SnapshotData> Network<S> {
             leader_commit: request.leader_commit.map(Into::into),
         };
         let tag = Tag::Heartbeat;
-        let mut body = self.call(tag, RPCTypes::AppendEntries, &beat, ttl).await?;
-        let reply: HeartbeatReply = decode(tag, &mut body).map_err(network)?;
-        let progress = (!body.is_empty()).then(|| decode_whole::<Progress>(tag, body));
-        let progress = progress.transpose().map_err(network)?;
+        let body = self.call(tag, RPCTypes::AppendEntries, &beat, ttl).await?;
+        let (reply, progress): (HeartbeatReply, Progress) =
+            decode_whole(tag, body).map_err(network)?;
         self.peers
             .record_report(self.peer.link.to, reply.report, progress);
         Ok(outcome_in(reply.outcome))

@@ -7,6 +7,8 @@ use server::error::Problem;
 use server::{json, protocol};
 use taskstore_api::v1;
 
+use crate::stored_names;
+
 pub const ROWS_MAX: usize = 500;
 /// A batch ends with the row that reaches this size. Together with the largest row, it fits a transaction's 3 MiB.
 pub const BYTES_MAX: i32 = 1 << 20;
@@ -106,7 +108,7 @@ impl Tasks {
         if let Some(held) = held {
             let (_, holder) = &self.kept[&held];
             // An expired task does not hold its key.
-            let has_expired = (1..=now_ms).contains(&holder.start_by_ms);
+            let has_expired = (1..=now_ms).contains(&holder.expires_ms);
             if holder.unique_running != task.unique_running || has_expired && !task.replace {
                 return false;
             }
@@ -127,12 +129,21 @@ impl Tasks {
 fn parse(row: &Row) -> Result<v1::NewTask, Problem> {
     let too_large = || Problem::too_large("task", format!("must be at most {ROW_BYTES_MAX} bytes"));
     let text = row.task.as_ref().ok_or_else(too_large)?;
-    let encoded = json::read(protocol::message("NewTask"), None, &[], text.as_bytes())?;
+    let read = |text: &str| json::read(protocol::message("NewTask"), None, &[], text.as_bytes());
+    let encoded =
+        read(text).or_else(|problem| read(&stored_names::renamed(text).ok_or(problem)?))?;
     let decoded = v1::NewTask::decode(encoded.as_slice());
     let mut task = decoded.map_err(|error| Problem::malformed("task", error))?;
     if !task.parent.is_empty() {
         // A batch could end among the children, and the parent would run early.
         return Err(Problem::field("parent", "is not supported in an outbox"));
+    }
+    if task.delay_ms > 0 {
+        // It would start whenever the relay sends the row.
+        return Err(Problem::field(
+            "delay_ms",
+            "is not supported in an outbox; use not_before_ms",
+        ));
     }
     if task.id.is_empty() {
         task.id.clone_from(&row.id);
@@ -159,8 +170,8 @@ mod tests {
         let keyed = ("a", r#"{"unique_key": "k"}"#);
         let replacing = ("a", r#"{"unique_key": "k", "replace": true}"#);
         let running = ("a", r#"{"unique_key": "k", "unique_running": true}"#);
-        let expired = ("a", r#"{"unique_key": "k", "start_by_ms": 999}"#);
-        let expiring = ("a", r#"{"unique_key": "k", "start_by_ms": 1001}"#);
+        let expired = ("a", r#"{"unique_key": "k", "expires_ms": 999}"#);
+        let expiring = ("a", r#"{"unique_key": "k", "expires_ms": 1001}"#);
         for (rows, taken, ids) in [
             ([named, plain, named], 3, "x1"),
             ([named, ("b", named.1), plain], 1, "x"),
@@ -177,6 +188,33 @@ mod tests {
             assert_eq!(batch.rows.len(), taken, "{rows:?}");
             assert_eq!(batch.ended_by.is_some(), taken < 3, "{rows:?}");
         }
+    }
+
+    #[test]
+    fn a_row_of_api_version_1_keeps_its_settings_and_its_payload() {
+        let payload = r#"{"attempts_max": 1.10, "a": "\ud83d"}"#;
+        let task = |[attempts, timeout, expires]: [&str; 3]| {
+            let row = format!(
+                r#"{{"{attempts}": 7, "json": {payload}, "{timeout}": 5, "{expires}": 9}}"#
+            );
+            batch(&[("a", &row)]).tasks.pop()?.task
+        };
+        let expected = task(["max_attempts", "timeout_ms", "expires_ms"]).unwrap();
+        assert_eq!(
+            (
+                expected.max_attempts,
+                expected.timeout_ms,
+                expected.expires_ms
+            ),
+            (7, 5, 9)
+        );
+        for names in [
+            ["attempts_max", "run_ms_max", "start_by_ms"],
+            ["attemptsMax", "runMsMax", "startByMs"],
+        ] {
+            assert_eq!(task(names).as_ref(), Some(&expected), "{names:?}");
+        }
+        assert_eq!(task(["attempts_max", "max_attempts", "expires_ms"]), None);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser};
-use jiff::{Span, SpanRelativeTo};
 use prometheus_client::metrics::counter::Counter;
+use settings::duration;
 use state::model::Name;
 use taskstore_api::TaskStoreClient;
 use taskstore_connection::Connection;
@@ -96,20 +96,17 @@ struct RunArgs {
     connection: Connection,
 }
 
-fn parse_duration(text: &str) -> Option<Duration> {
-    let signed = |span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours());
-    text.parse().and_then(signed).ok()?.try_into().ok()
-}
-
 fn parse_poll_interval(text: &str) -> Result<Duration, &'static str> {
     let range = Duration::from_millis(10)..=Duration::from_hours(1);
-    let interval = parse_duration(text).filter(|interval| range.contains(interval));
+    let interval = duration::parse(text)
+        .ok()
+        .filter(|interval| range.contains(interval));
     interval.ok_or("must be a duration from 10ms to 1h")
 }
 
 fn parse_keep(text: &str) -> Result<Duration, String> {
     let max = Duration::from_hours(KEEP_DAYS_MAX * 24);
-    let keep = parse_duration(text).filter(|keep| *keep <= max);
+    let keep = duration::parse(text).ok().filter(|keep| *keep <= max);
     keep.ok_or_else(|| format!("must be a duration such as 1h or 7d, at most {KEEP_DAYS_MAX}d"))
 }
 

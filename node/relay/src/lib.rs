@@ -27,5 +27,6 @@ mod pace;
 mod postgres;
 mod relay;
 mod store;
+mod stored_names;
 
 pub use self::cli::main;

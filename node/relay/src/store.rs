@@ -85,10 +85,18 @@ impl Store for RemoteStore {
     /// Only a plain create can compare: a completed task has no payload to read. If the other task has just been
     /// deleted, this creates the row's task, and a retry finds it by its id.
     async fn compare(&self, task: &v1::CreateTask) -> Result<Option<Rejection>, Error> {
+        let mut task = task.clone();
+        // Each insert computes its own time from a delay. The store does not compare a delay.
+        if let Some(new) = task.task.as_mut().filter(|new| new.not_before_ms > 0) {
+            let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+            new.delay_ms = std::mem::take(&mut new.not_before_ms)
+                .saturating_sub(now_ms)
+                .max(1);
+        }
         let request = v1::CreateRequest {
             namespace: self.namespace.clone(),
-            queue: task.queue.clone(),
-            task: task.task.clone(),
+            queue: task.queue,
+            task: task.task,
         };
         match self.client.call(request).await {
             Ok(_) => Ok(None),

@@ -67,9 +67,9 @@ reasons! {
     RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "a different transaction has this request id";
     NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is not a decimal number";
     Compacted: OutOfRange, 410, "COMPACTED", "the revision has been compacted";
-    /// HTTP only, as are the next two.
-    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "record not found";
     RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "revision mismatch";
+    /// HTTP only, as is the next one.
+    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "record not found";
     LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
     ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
     /// The client has seen a later incarnation than this member's, or a standby has taken over.
@@ -259,6 +259,7 @@ impl From<Rejection> for Problem {
             Rejection::LeaseLost { id } => problem(Reason::LeaseLost).with("id", id),
             Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
             Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
+            Rejection::TaskChanged { id } => problem(Reason::RevisionMismatch).with("id", id),
             Rejection::ParentStarted { id } | Rejection::NeedsSuccess { id } => {
                 problem(Reason::WrongState).with("id", id)
             }
@@ -277,6 +278,9 @@ impl From<Rejection> for Problem {
             Rejection::QueueInUse { queue, .. } => problem(Reason::WrongState).with("queue", queue),
             Rejection::NamespaceMoved { .. } | Rejection::NamespaceNotServed { .. } => {
                 problem(Reason::WrongIncarnation)
+            }
+            Rejection::SettingsConflict(conflict) => {
+                Problem::field(conflict.field(), conflict.to_string())
             }
             Rejection::NamespaceNotMoved { .. } => problem(Reason::WrongState),
             Rejection::ScheduleNotFound { name } => {

@@ -270,7 +270,7 @@ impl Requirements {
                 Target::Found(filter, _) => self.queue(&act.namespace, &filter.queue),
             },
             Command::ConfigureQueue(set) => self.queue(&set.namespace, &set.queue),
-            Command::Schedule(ScheduleChange::Set(set)) => {
+            Command::Schedule(ScheduleChange::Set(set) | ScheduleChange::Redefine(set)) => {
                 // This may replace a schedule that targets another queue.
                 self.some_queue(Permission::Manage, &set.namespace);
                 if let Some(queue) = queue_of_schedule(&set.definition) {
@@ -279,7 +279,11 @@ impl Requirements {
                     self.require(Permission::Create, scope);
                 }
             }
-            Command::Schedule(ScheduleChange::Delete { namespace, .. })
+            Command::Schedule(
+                ScheduleChange::Delete { namespace, .. }
+                | ScheduleChange::Pause { namespace, .. }
+                | ScheduleChange::Resume { namespace, .. },
+            )
             | Command::DeleteNamespace(namespace) => self.some_queue(permission, namespace),
             Command::Write(write) => self.of_write(write),
             Command::Claim(claim) => {

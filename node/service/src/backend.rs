@@ -20,9 +20,8 @@ pub trait Backend: Send + Sync + 'static {
     /// method has returned.
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
 
-    /// Returns the store's feature level. Until the member has caught up its level may be stale, so this returns a
-    /// retryable error instead.
-    fn feature_level(&self) -> Result<Level, Error>;
+    /// Fails with a retryable error while the member takes no requests. Its access rules may be stale then.
+    fn check_ready(&self) -> Result<(), Error>;
 
     /// Returns the access rules that this member has applied. `None` disables authorization.
     fn access_rules(&self) -> Option<&AccessRules>;
@@ -35,6 +34,9 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Fails if the request needs the leader, and this member has had none for seconds. `call` would wait for one.
     fn check_leader(&self, request: &Request) -> Result<(), Error>;
+
+    /// Returns the store's feature level, as far as this member has applied it.
+    fn feature_level(&self) -> Level;
 
     /// Returns the facts that decide what the member may serve now.
     fn facts(&self) -> Facts;

@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use state::commands::Outcome;
-use state::model::{Feature, Level};
+use state::commands::{Action, Outcome};
 
 /// Time that must remain to start another entry of a bulk action.
 pub(crate) const ACT_MARGIN: Duration = Duration::from_secs(2);
 
 /// Runs `pass`, and once more if it has reached the end and has both deleted and spared tasks.
 pub(crate) async fn in_passes<E, F: Future<Output = Result<Outcome, E>>>(
-    level: Level,
+    action: Action,
     deadline: Instant,
     pass: impl Fn() -> F,
 ) -> Result<Outcome, E> {
@@ -22,7 +21,7 @@ pub(crate) async fn in_passes<E, F: Future<Output = Result<Outcome, E>>>(
     };
     let may_free_more = progress.tasks > 0 && progress.spared > 0 && progress.next_after_seq == 0;
     if may_free_more
-        && level.has(Feature::WorkflowActions)
+        && action.candidates() == Action::Delete
         && Instant::now() + ACT_MARGIN < deadline
         // Returning an error would claim that nothing was applied.
         && let Some(second) = pass().await.ok().and_then(|it| it.bulk_progress())

@@ -363,7 +363,7 @@ impl Dispatcher {
             waiter.respond(Vec::new(), false);
             return 0;
         }
-        let tasks = tasks.min(u64::from(waiter.claim.tasks_max));
+        let tasks = tasks.min(u64::from(waiter.claim.max_tasks));
         let reservation = self.reservations.reserve(queue, tasks, is_early);
         self.propose(id, waiter, Some(reservation));
         tasks

@@ -7,7 +7,7 @@
 //! `wall_time` is the system clock, guarded against jumps; followers track it too. A forward jump of more than a minute
 //! is logged and ignored, because it would expire every TTL in the cluster. Such a jump is legitimate after a machine
 //! was suspended, so it is accepted if it persists and a quorum of voters agrees (see `quorum`). When the system clock
-//! is set back, `wall_time` follows it from feature level 2 on. At level 1 it waits for the clock to catch up.
+//! is set back, `wall_time` follows it.
 
 mod quorum;
 
@@ -19,7 +19,6 @@ use host::since_boot;
 use crate::metrics::Metrics;
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
-use state::model::Feature;
 use storage::shared_state::SharedState;
 
 /// How often the clocks are sampled when nobody reads them.
@@ -77,7 +76,6 @@ impl Clock {
         let applied = self.state.read(|state| Applied {
             lease_time_ms: state.lease_time_ms(),
             wall_time_ms: state.wall_time_ms(),
-            may_go_back: state.feature_level().has(Feature::DelayClock),
         });
         self.lock()
             .sample(term, applied, since_boot(), host::wall_time())
@@ -127,7 +125,6 @@ fn log_jump(ignored_jump: Option<Jump>) {
 struct Applied {
     lease_time_ms: u64,
     wall_time_ms: u64,
-    may_go_back: bool,
 }
 
 /// One term in which this member is the leader.
@@ -235,7 +232,7 @@ impl Clocks {
             system
         };
         let latest = latest.max(self.wall);
-        let is_set_back = applied.may_go_back && trusted + JUMP_BACK_MIN < latest;
+        let is_set_back = trusted + JUMP_BACK_MIN < latest;
         self.wall = match is_set_back {
             true => trusted,
             false => latest.max(trusted),

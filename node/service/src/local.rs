@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use taskstore_proto::v1;
 use tokio::time::Instant;
 
 use crate::bulk::{self, ACT_MARGIN};
@@ -13,8 +14,9 @@ use crate::pool::Priority;
 use crate::reader::Reader;
 use crate::request::{Error, LocalRequest, Purpose, Request, Response};
 use crate::router::Router;
+use state::State;
 use state::commands::{Action, BulkProgress, Command, Outcome, Target, TaskAction};
-use state::model::{Caller, Encoded, Name, Permission};
+use state::model::{Caller, Encoded, Feature, Name, Permission};
 use state::query::{
     Failures, GroupQuery, GroupScan, ListWorkflows, Search, StepEnd, WorkflowQuery,
 };
@@ -85,23 +87,20 @@ impl LocalReads {
             LocalRequest::ListGroups(query) => Box::pin(self.list_groups(query, deadline)).await,
             LocalRequest::CheckLeases {
                 namespace,
-                mut leases,
+                leases,
                 by,
-            } => {
-                self.reader.state.read(|state| {
-                    let may_work = |id: &_| {
-                        state
-                            .check_task(by.as_ref(), Permission::Work, &namespace, id)
-                            .is_ok()
-                    };
-                    leases.retain(|(id, token)| {
-                        !(may_work(id) && state.is_held_or_settled(&namespace, id, *token))
-                    });
-                });
-                Ok(Response::EndedLeases(
-                    leases.into_iter().map(|(id, _)| id).collect(),
-                ))
-            }
+            } => self.reader.state.read(|state| {
+                let mut checked = v1::CheckLeasesResponse::default();
+                for (id, token) in &leases {
+                    let access = state.check_task(by.as_ref(), Permission::Work, &namespace, id);
+                    if access.is_err() || !state.is_held_or_settled(&namespace, id, *token) {
+                        checked.ended.push(id.to_text());
+                    } else if state.is_paused(&namespace, id) {
+                        checked.paused.push(id.to_text());
+                    }
+                }
+                Ok(Response::CheckedLeases(checked))
+            }),
         }
     }
 
@@ -218,9 +217,12 @@ impl LocalReads {
                 ))
             }
             Purpose::Act(action) => {
-                let level = self.reader.state.read(|state| state.feature_level());
                 let pass = || self.act(search.clone(), action, deadline);
-                let outcome = bulk::in_passes(level, deadline, pass).await?;
+                let outcome = match search.criteria.seen {
+                    // A second pass would take tasks that the caller's count has left out.
+                    Some(_) => pass().await?,
+                    None => bulk::in_passes(action, deadline, pass).await?,
+                };
                 Ok(Response::Outcome(outcome))
             }
         }
@@ -239,18 +241,24 @@ impl LocalReads {
             Box::new(search.filter.clone()),
             deadline - ACT_MARGIN.min(left / 2),
         );
+        let seen = search.criteria.seen;
+        let wanted = seen.map_or(action.candidates(), |_| action);
+        // Before that level, only the search leaves out the tasks that have changed.
+        let is_guarded = |state: &State| state.feature_level().has(Feature::GuardedActions);
+        let seen = seen.filter(|_| self.reader.state.read(is_guarded));
         let mut progress = BulkProgress::default();
         let batches = async {
             loop {
                 let (found, end) = self
                     .reader
                     .searcher
-                    .next_batch(&mut search, action.candidates(), until)
+                    .next_batch(&mut search, wanted, until)
                     .await?;
                 let act = Command::Act(TaskAction {
                     namespace: search.namespace.clone(),
                     target: Target::Found(filter.clone(), found),
                     action,
+                    seen,
                 });
                 let response = self.router.route(Request::Write(act), deadline).await?;
                 let more = match response {

@@ -137,12 +137,12 @@ impl LongPolls {
             let changes = self.state.read(|state| {
                 let after_key = query.after_key.as_ref().map(Key::as_str);
                 let (namespace, position) = (&query.namespace, (query.after_revision, after_key));
-                let (changes_max, bytes_max) = (PAGE_SIZE_MAX, WRITE_BYTES_MAX);
+                let (changes_max, max_bytes) = (PAGE_SIZE_MAX, WRITE_BYTES_MAX);
                 let wanted = state.readable_keys(by, namespace, &query.prefix);
                 let wanted =
                     wanted.map_err(|denial| Error::Rejected(Rejection::NotAllowed(denial)))?;
                 let changes =
-                    state.changes_of(namespace, &wanted, position, changes_max, bytes_max);
+                    state.changes_of(namespace, &wanted, position, changes_max, max_bytes);
                 changes.map_err(|_| Error::Compacted)
             })?;
             if !changes.changes.is_empty() || changes.more || Instant::now() >= until {

@@ -78,7 +78,7 @@ gauges! {
     resident_bytes: "resident_bytes", "Resident memory of the process";
     memory_limit_bytes: "memory_limit_bytes", "Memory limit of this member; 0 if it has none";
     memory_budget_bytes: "memory_budget_bytes", "Memory that tasks, records and schedules may use, including history";
-    storage_budget_bytes: "storage_budget_bytes", "Storage that they may use, including payloads; 0 below feature level 7";
+    storage_budget_bytes: "storage_budget_bytes", "Storage that they may use, including payloads";
     memory_data_bytes: "memory_data_bytes", "Memory charged for tasks, records and schedules, including history";
     memory_full: "memory_full", "1 while a namespace is at its memory limit, and so rejects creates";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";

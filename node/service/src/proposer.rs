@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use self::pipeline::Pipeline;
 use crate::clock::Clock;
 use crate::error::overloaded;
-use crate::level::{self, LevelGate};
+use crate::level::LevelGate;
 use crate::metrics::Metrics;
 use crate::pool::Pool;
 use crate::request::Error;
@@ -86,7 +86,7 @@ impl Proposer {
     }
 
     /// Queues a command. The receiver gets its outcome once this member has applied it. An error means that nothing was
-    /// appended: the queue is full, or the command is too large or requires a higher feature level.
+    /// appended: the queue is full, the command is too large, or the store's feature level does not allow it.
     pub fn propose(&self, command: Command) -> Result<Receiver, Error> {
         self.queue(self.encode(&command, None)?)
     }
@@ -95,7 +95,7 @@ impl Proposer {
     pub fn propose_claim(&self, claim: &Claim, is_repeat: bool) -> Result<Receiver, Error> {
         let claimed_tasks = match is_repeat {
             true => BATCH_ITEMS_MAX,
-            false => claim.tasks_max as usize,
+            false => claim.max_tasks as usize,
         };
         let command = self.encode(&Command::Claim(claim.clone()), None)?;
         self.send(command, claimed_tasks, None)
@@ -103,7 +103,7 @@ impl Proposer {
 
     /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
     pub fn encode(&self, command: &Command, encoded: Option<Bytes>) -> Result<Bytes, Error> {
-        self.level_gate.admit(|| level::of_command(command))?;
+        self.level_gate.admit_command(command)?;
         let command = encoded.unwrap_or_else(|| command.encode().into());
         if command.len() > COMMAND_BYTES_MAX {
             let bytes = command.len();

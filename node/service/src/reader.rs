@@ -24,7 +24,7 @@ use crate::searcher::Searcher;
 use crate::workers::Workers;
 use limits::{BATCH_BYTES_MAX, RESPONSE_ROW_BYTES};
 use state::State;
-use state::model::{Caller, Encoded, Feature, Name, Permission, Rejection, TaskView};
+use state::model::{Caller, Encoded, Name, Permission, Rejection, TaskView};
 use state::query::{QueuePage, Search, TaskFilter};
 use storage::shared_state::SharedState;
 
@@ -85,14 +85,7 @@ impl Reader {
                     state.list_queues(by, filter, from, *page_size as usize, now_ms())
                 });
                 self.recent.fill(&mut queues, *samples);
-                // Below this level, the response would depend on the leader's release.
-                if self
-                    .state
-                    .read(State::feature_level)
-                    .has(Feature::WorkerLists)
-                {
-                    self.workers.fill(&mut queues, Instant::now());
-                }
+                self.workers.fill(&mut queues, Instant::now());
                 let queues = queues.into_iter().map(Encoded).collect();
                 Ok(Response::Queues(queues, next))
             }

@@ -21,7 +21,7 @@ use crate::reader::Repairs;
 use crate::request::{PayloadCopy, Request, Response};
 use limits::{BATCH_ITEMS_MAX, PAYLOAD_BYTES_MAX};
 use state::commands::{Command, Outcome};
-use state::model::{Feature, PayloadFacts};
+use state::model::PayloadFacts;
 use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 
@@ -78,7 +78,7 @@ impl Leader {
             metrics.payloads_repaired.inc_by(repaired);
         }
         nowhere.retain(|seq| self.state.is_beyond_repair(*seq));
-        if self.consensus.role().is_leader() && self.level_gate.level().has(Feature::LostPayloads) {
+        if self.consensus.role().is_leader() {
             for seqs in nowhere.chunks(BATCH_ITEMS_MAX) {
                 self.give_up(seqs, metrics).await;
             }

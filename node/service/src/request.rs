@@ -64,7 +64,6 @@ pub enum Request {
     ListSchedules(ListSchedules),
     /// Reads a member's system clock. Only peers send it.
     GetTime,
-    // From feature level 5 on:
     DeleteQueue {
         namespace: Name,
         queue: Name,
@@ -82,7 +81,6 @@ pub enum Request {
         #[serde(deserialize_with = "state::model::nested::deserialize")]
         request: Box<Request>,
     },
-    // From feature level 7 on:
     /// Reads a member's own budgets. Only peers send it.
     GetBudgets,
     ListNamespaces {
@@ -92,7 +90,6 @@ pub enum Request {
     },
     /// Reads a member's own copies of payloads, by `seq`. Only peers send it.
     GetPayloads(Vec<u64>),
-    // From feature level 8 on:
     /// `None` means all namespaces.
     ListWorkers(Option<Name>),
     /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
@@ -116,7 +113,6 @@ pub struct ListQueues {
     pub samples: Samples,
 }
 
-/// The first two variants have the encoding of the `bool` that earlier releases send.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum Samples {
     None,
@@ -348,7 +344,7 @@ pub enum Response {
     Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
     Count(v1::CountResponse),
     Failures(v1::ListFailuresResponse),
-    EndedLeases(Vec<TaskId>),
+    CheckedLeases(v1::CheckLeasesResponse),
     Payloads(Vec<PayloadCopy>),
     Workflow(Box<WorkflowPage>),
     /// A page of workflows, and the position of the next page.
@@ -458,7 +454,6 @@ pub enum Error {
 pub enum UnavailableCause {
     NoLeader,
     NotReady,
-    /// From feature level 6 on.
     Sealed,
 }
 

@@ -1,13 +1,11 @@
 //! What a member knows about its own memory and volume, and the budgets that follow from them.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use taskstore_proto::v1;
 
 use crate::lock::lock;
 use limits::{memory_budget_bytes, storage_budget_bytes};
-use state::commands::Growth;
 use state::model::ByResource;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +29,6 @@ pub(crate) struct Capacity {
     /// `None` until the first measurement.
     pub resources: Mutex<Option<Resources>>,
     pub status: Mutex<Option<v1::CapacityStatus>>,
-    pub guard: MemoryGuard,
 }
 
 impl Capacity {
@@ -45,28 +42,5 @@ impl Capacity {
 
     pub fn memory_limit_bytes(&self) -> Option<u64> {
         lock(&self.resources).and_then(|resources| resources.memory_limit_bytes)
-    }
-}
-
-/// The size of the data in sixteenths of the budget, while the store is below feature level 7.
-#[derive(Default)]
-pub(crate) struct MemoryGuard(AtomicU64);
-
-impl MemoryGuard {
-    pub fn is_full(&self) -> bool {
-        !self.admits(Growth::New)
-    }
-
-    pub fn set(&self, sixteenths: u64) {
-        self.0.store(sixteenths, Ordering::Relaxed);
-    }
-
-    pub fn admits(&self, growth: Growth) -> bool {
-        let sixteenths = self.0.load(Ordering::Relaxed);
-        match growth {
-            Growth::Resent => true,
-            Growth::Continuation => sixteenths < 18,
-            Growth::New => sixteenths < 16,
-        }
     }
 }

@@ -16,7 +16,7 @@ use crate::request::Error;
 use limits::{BATCH_ITEMS_MAX, PAGE_SIZE_MAX};
 use state::State;
 use state::commands::Action;
-use state::model::{Feature, TaskRow};
+use state::model::{TaskRow, TaskState};
 use state::query::{Failures, Search, StepEnd, TaskPage, collect};
 use storage::shared_state::SharedState;
 
@@ -77,21 +77,20 @@ impl Searcher {
         action: Option<Action>,
         deadline: Instant,
     ) -> Result<v1::CountResponse, Error> {
-        let before_ms =
-            self.state.read(
-                |state| match state.feature_level().has(Feature::SearchActions) {
-                    true => state.wall_time_ms() + 1,
-                    false => 0,
-                },
-            );
-        let mut count = v1::CountResponse {
-            before_ms,
+        let mut count = self.state.read(|state| v1::CountResponse {
+            before_ms: state.wall_time_ms() + 1,
+            revision: state.revision(),
             ..Default::default()
-        };
+        });
         let add = |state: &State, row: &TaskRow| {
-            if action.is_none_or(|action| action.changes(state, row)) {
+            if action.is_some_and(|action| action.spares(state, row)) {
+                count.spared += 1;
+            } else if action.is_none_or(|action| action.changes(state, row)) {
                 count.tasks += 1;
                 count.unfinished += u64::from(row.finished_ms().is_none());
+                if row.state() == TaskState::Running {
+                    count.max_lease_token = count.max_lease_token.max(row.history().token);
+                }
                 let is_delete = action.is_some_and(|it| it.candidates() == Action::Delete);
                 count.needed += u64::from(is_delete && state.is_spared(row));
             }

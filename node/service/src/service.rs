@@ -36,8 +36,9 @@ use crate::{peer, repair, ticker};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
+use state::State;
 use state::commands::{Command, Outcome};
-use state::model::Level;
+use state::model::{Level, Rejection};
 use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
 
@@ -120,7 +121,6 @@ impl Service {
             consensus: consensus.clone(),
             state: state.clone(),
             gate: gate.clone(),
-            level_gate: level_gate.clone(),
             clock,
             proposer,
             claims,
@@ -232,7 +232,7 @@ impl Service {
 
     /// Decodes and serves a forwarded request, and encodes the response.
     pub async fn serve_peer(&self, body: Bytes, deadline: Instant) -> Bytes {
-        let encode = |response| peer::encode_response(response, self.level_gate.level());
+        let encode = peer::encode_response;
         let (response, reservation) = match self.start_forwarded(body, deadline) {
             Ok(started) => started,
             Err(error) => return encode(Err(error)),
@@ -287,8 +287,12 @@ impl Service {
         origin: Origin,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Response, Error>> {
-        if let Err(error) = self.check(&request, origin) {
-            return Box::pin(ready(Err(error)));
+        match self.check(&request, origin) {
+            Ok(()) => {}
+            Err(Error::Rejected(Rejection::FeatureNotActive { .. })) => {
+                return Box::pin(self.serve_lowered(request, deadline));
+            }
+            Err(error) => return Box::pin(ready(Err(error))),
         }
         match (request, origin) {
             (Request::ListMembers, _) => {
@@ -320,6 +324,21 @@ impl Service {
         }
     }
 
+    /// Serves a client's request that is above the feature level which this member has applied.
+    async fn serve_lowered(
+        &self,
+        mut request: Request,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        self.catch_up(deadline).await?;
+        if self.level_gate.admit_request(&request).is_err() {
+            let lowered = self.leader.state.read(|state| level::lower(state, request));
+            request = lowered.map_err(Error::Rejected)?;
+            self.level_gate.admit_request(&request)?;
+        }
+        self.dispatch(request, None, Origin::Client, deadline).await
+    }
+
     /// Checks that this member may serve the request, and that the store's feature level allows it.
     fn check(&self, request: &Request, origin: Origin) -> Result<(), Error> {
         match RequestClass::of(request, origin) {
@@ -327,11 +346,11 @@ impl Service {
             // Each attempt checks the namespace of a routed request.
             class => drop(self.gate.check(class)?),
         }
-        let Err(inactive) = self.level_gate.admit(|| level::of_request(request)) else {
+        let Err(inactive) = self.level_gate.admit_request(request) else {
             return Ok(());
         };
         // A member that has not caught up may not know the level yet.
-        self.gate.check(RequestClass::Routed)?;
+        self.check_ready()?;
         Err(match origin {
             Origin::Client => inactive,
             // The sender has already applied the new level, and will retry.
@@ -348,9 +367,8 @@ impl Backend for Service {
         self.serve(request, Origin::Client, deadline)
     }
 
-    fn feature_level(&self) -> Result<Level, Error> {
-        self.gate.check(RequestClass::Routed)?;
-        Ok(self.level_gate.level())
+    fn check_ready(&self) -> Result<(), Error> {
+        self.gate.check(RequestClass::Routed).map(drop)
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -376,6 +394,10 @@ impl Backend for Service {
             true => Err(no_leader()),
             false => Ok(()),
         }
+    }
+
+    fn feature_level(&self) -> Level {
+        self.leader.state.read(State::feature_level)
     }
 
     fn facts(&self) -> Facts {

@@ -8,13 +8,9 @@ use crate::gate::Facts;
 use crate::request::{Error, Request, Response};
 use state::model::Level;
 
-/// A member that always serves. By default, its store is new and has no access rules.
+/// A member that always serves. By default, its store has no access rules.
 pub trait FakeBackend: Send + Sync + 'static {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
-
-    fn feature_level(&self) -> Result<Level, Error> {
-        Ok(Level::FIRST)
-    }
 
     fn access_rules(&self) -> Option<&AccessRules> {
         None
@@ -26,8 +22,8 @@ impl<T: FakeBackend> Backend for T {
         FakeBackend::call(self, request, deadline)
     }
 
-    fn feature_level(&self) -> Result<Level, Error> {
-        FakeBackend::feature_level(self)
+    fn check_ready(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -44,6 +40,10 @@ impl<T: FakeBackend> Backend for T {
 
     fn check_leader(&self, _: &Request) -> Result<(), Error> {
         Ok(())
+    }
+
+    fn feature_level(&self) -> Level {
+        Level::LATEST
     }
 
     fn facts(&self) -> Facts {

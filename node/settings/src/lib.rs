@@ -1,4 +1,4 @@
-//! API fields as users write them: `keep_ms: 172800000` in the HTTP API is `retention: 2d` here.
+//! API fields as users write them: `retention_ms: 172800000` in the HTTP API is `retention: 2d` here.
 //!
 //! ```text
 //!                         ┌▶ CLI flags and output
@@ -8,6 +8,7 @@
 //!
 //! Everything derives from the `.proto` files, so a new field needs no code here.
 
+pub mod daylight_saving;
 pub mod duration;
 pub mod entry_name;
 pub mod file;
@@ -16,8 +17,9 @@ pub mod protocol;
 pub mod rejection;
 mod setting;
 pub mod size;
+pub mod yaml;
 
 pub use self::setting::{
-    CRON_MACROS, InvalidValue, PAUSED, Setting, Values, changes, in_resource_terms, queue_settings,
-    schedule_settings, settings, update,
+    CRON_MACROS, InvalidValue, PAUSED, Setting, Values, changes, in_resource_terms, period_of,
+    queue_settings, schedule_settings, settings, update,
 };

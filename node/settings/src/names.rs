@@ -1,15 +1,7 @@
 //! The documented names of API fields, as used in flags, `apply` files, resources and output.
 
-use crate::protocol::STANDARD_NAMES;
-
-/// Returns the documented name of a field: its `(standard_name)` in the `.proto` files, without a unit.
+/// Returns a field's name without its unit, because a person writes the unit in the value.
 pub fn name(field: &str) -> String {
-    let renamed = STANDARD_NAMES.iter().find(|(api, _)| *api == field);
-    alias(renamed.map_or(field, |(_, standard)| standard))
-}
-
-/// Returns the API name without its unit, which is accepted as a hidden alias.
-pub fn alias(field: &str) -> String {
     let words = field.split('_').filter(|word| *word != "ms");
     words.collect::<Vec<_>>().join("_")
 }

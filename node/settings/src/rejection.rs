@@ -1,28 +1,20 @@
 //! Rewords the store's rejection of a field for a person: `wait_ms must be 0 to 60000, got 100000` becomes `--wait must
 //! be at most 1m`.
 //!
-//! It works on the text, which starts with the field's path, so that it also covers older stores.
+//! It works on the text, which starts with the field's path.
 
 use jiff::Timestamp;
 
-use crate::setting::all_settings;
+use crate::setting::{Setting, all_settings};
 use crate::{duration, names, protocol, size};
 
-/// What the user calls a field.
-pub struct Term {
-    pub name: String,
-    /// Whether its value is a plain number, as in the API.
-    pub has_api_unit: bool,
-}
-
-/// `term` looks up a field by its API name. The text stays as it is if the field that it is about has no term.
-pub fn reword(text: &str, term: impl Fn(&str) -> Option<Term>) -> String {
+/// `term` returns what the user calls a field. The text stays as it is if the field that it is about has no term.
+pub fn reword(text: &str, term: impl Fn(&str) -> Option<String>) -> String {
     let (path, constraint) = text.split_once(' ').unwrap_or((text, ""));
     // Several fields may share a limit.
-    let (path, comma) = path.split_at(path.trim_end_matches(',').len());
-    let last = path.rsplit('.').next().unwrap_or(path);
-    let field = last.split('[').next().unwrap_or(last);
-    let Some(subject) = term(field) else {
+    let comma = &path[path.trim_end_matches(',').len()..];
+    let field = subject(text);
+    let Some(name) = term(field) else {
         return text.to_owned();
     };
     // What follows it may be the user's own text.
@@ -31,37 +23,33 @@ pub fn reword(text: &str, term: impl Fn(&str) -> Option<Term>) -> String {
     let constraint = constraint.replace("must be 0 to ", "must be at most ");
     // A value with a unit would be in another notation than the user's, and a client shortens a wait.
     let (constraint, got) = match Unit::of(field) {
-        Some(_) if subject.has_api_unit => (constraint, ""),
         Some(unit) => (unit.convert(&constraint), ""),
         None => (constraint, got),
     };
-    let mut words = vec![subject.name + comma];
+    let mut words = vec![name + comma];
     let mut follows_link = !comma.is_empty();
     for word in constraint.split(' ') {
         let other = (follows_link || word.contains('_'))
             .then(|| term(word))
             .flatten();
-        words.push(other.map_or_else(|| word.to_owned(), |it| it.name));
+        words.push(other.unwrap_or_else(|| word.to_owned()));
         follows_link = ["with", "and", "or"].contains(&word);
     }
     words.join(" ") + got
 }
 
-/// Rewords a rejection of a queue's or a schedule's setting. A key is spelled as in `file`, the user's YAML.
-pub fn in_file_terms(text: &str, file: &str) -> String {
-    let is_written = |key: &String| {
-        let mut words = file.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-        words.any(|word| word == key)
-    };
-    reword(text, |field| {
-        let name = all_settings().find(|it| it.field.name == field)?.name();
-        let keys = [name.clone(), names::alias(field)].into_iter();
-        let mut keys = keys.flat_map(|key| [key.clone(), names::camel_case(&key)]);
-        Some(Term {
-            name: keys.find(is_written).unwrap_or(name),
-            has_api_unit: false,
-        })
-    })
+/// Returns the field that a rejection is about, without its path.
+pub(crate) fn subject(text: &str) -> &str {
+    let path = text.split([' ', ',']).next().unwrap_or(text);
+    let last = path.rsplit('.').next().unwrap_or(path);
+    last.split('[').next().unwrap_or(last)
+}
+
+/// Returns the name of a queue's or a schedule's setting, by its API name.
+pub fn setting_name(field: &str) -> Option<String> {
+    all_settings()
+        .find(|it| it.field.name == field)
+        .map(Setting::name)
 }
 
 #[derive(Clone, Copy)]
@@ -80,7 +68,7 @@ impl Unit {
                 false => Unit::Duration,
             });
         }
-        names::name(field).ends_with("_bytes").then_some(Unit::Size)
+        field.ends_with("_bytes").then_some(Unit::Size)
     }
 
     fn convert(self, constraint: &str) -> String {

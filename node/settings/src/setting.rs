@@ -24,7 +24,7 @@ pub const CRON_MACROS: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 /// Fields that come from the command line or a map key, or that apply only to a single task.
-const NOT_IN_SCHEDULE: [&str; 9] = [
+const NOT_IN_SCHEDULE: [&str; 10] = [
     "namespace",
     "name",
     "id",
@@ -32,6 +32,7 @@ const NOT_IN_SCHEDULE: [&str; 9] = [
     "cleanup",
     "waits_with",
     "not_before_ms",
+    "expires_ms",
     "parent",
     "paused_by",
 ];
@@ -69,11 +70,11 @@ pub fn settings(of: &'static protocol::Message) -> impl Iterator<Item = Setting>
     of.fields.iter().map(move |field| Setting::of(of, field))
 }
 
-/// Returns the fields of `QueueRules`, plus `paused`.
+/// Returns the fields of `QueueSettings`, plus `paused`.
 pub fn queue_settings() -> impl Iterator<Item = Setting> {
-    let rules = settings(protocol::message(v1::QueueRules::NAME));
+    let own = settings(protocol::message(v1::QueueSettings::NAME));
     let queue = settings(protocol::message(v1::Queue::NAME));
-    rules.chain(queue.filter(|setting| setting.field.name == PAUSED))
+    own.chain(queue.filter(|setting| setting.field.name == PAUSED))
 }
 
 pub fn schedule_settings() -> impl Iterator<Item = Setting> {
@@ -109,7 +110,8 @@ pub fn in_resource_terms(text: &str) -> String {
 
 impl Setting {
     pub fn of(message: &protocol::Message, field: &'static Field) -> Setting {
-        let has_default = [v1::QueueRules::NAME, v1::GroupLimits::NAME].contains(&message.name);
+        let has_default =
+            [v1::QueueSettings::NAME, v1::GroupSettings::NAME].contains(&message.name);
         Setting { field, has_default }
     }
 
@@ -123,9 +125,7 @@ impl Setting {
             Kind::Bytes { plain } => Some((plain.to_owned(), plain)),
             _ => None,
         };
-        // An expiry is one fixed time, not a time per tick, so `expires` is not offered for a schedule's task.
-        let name = (self.field.name != "start_by_ms").then(|| (self.name(), self.field.name));
-        name.into_iter().chain(plain)
+        std::iter::once((self.name(), self.field.name)).chain(plain)
     }
 
     /// Returns the settings nested in this one, such as those of a schedule's task.
@@ -203,16 +203,20 @@ impl Setting {
     }
 }
 
-/// Applies changed settings. Resetting a rate limit also resets its period, which cannot be set alone.
-pub fn update(current: &mut Values, changed: Values) {
-    for (limit, period) in [
-        ("starts_max", "starts_per_ms"),
-        ("group_starts_max", "group_starts_per_ms"),
-    ] {
-        if changed.get(limit) == Some(&0.into()) {
-            current.insert(period.into(), 0.into());
-        }
+/// Returns the period of a rate limit. It cannot be set alone, so it is reset with its limit.
+pub fn period_of(limit: &str) -> Option<&'static str> {
+    match limit {
+        "rate_limit" => Some("rate_period_ms"),
+        "group_rate_limit" => Some("group_rate_period_ms"),
+        _ => None,
     }
+}
+
+/// Applies changed settings.
+pub fn update(current: &mut Values, changed: Values) {
+    let reset = changed.iter().filter(|(_, value)| **value == 0);
+    let periods = reset.filter_map(|(name, _)| period_of(name));
+    current.extend(periods.map(|period| (period.into(), 0.into())));
     current.extend(changed);
 }
 
@@ -260,7 +264,7 @@ mod tests {
     use super::*;
 
     fn setting(name: &str) -> Setting {
-        let mut settings = settings(protocol::message(v1::QueueRules::NAME));
+        let mut settings = settings(protocol::message(v1::QueueSettings::NAME));
         settings.find(|setting| setting.name() == name).unwrap()
     }
 
@@ -306,8 +310,7 @@ mod tests {
 
     #[test]
     fn a_message_is_reworded_for_a_resource() {
-        let text =
-            "retry_ms_first must not exceed retry_ms_max (5); task.unique_key, max_bytes, my_queue";
+        let text = "backoff_initial_ms must not exceed backoff_max_ms (5); task.unique_key, max_bytes, my_queue";
         let expected =
             "backoffInitial must not exceed backoffMax (5); task.uniqueKey, maxBytes, my_queue";
         assert_eq!(in_resource_terms(text), expected);

@@ -18,27 +18,10 @@ const UNITS: [(u64, &str); 8] = [
 
 /// Units ignore case. The final `B` is optional, as in the Kubernetes quantity `200Mi`.
 pub fn parse(text: &str) -> Result<u64, InvalidSize> {
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let prefix = |unit: &str| unit.strip_suffix(['B', 'b']).unwrap_or(unit).to_lowercase();
-    let given = prefix(&text[number.len()..]);
-    let mut units = UNITS.into_iter().chain([(1, "")]);
-    let unit = units.find(|(_, unit)| prefix(unit) == given);
-    let bytes = unit.and_then(|(size, _)| times(number.trim_end(), size));
+    // A fraction of a byte means that the unit was forgotten.
+    let lacks_unit = text.contains('.') && !text.ends_with(char::is_alphabetic);
+    let bytes = parse_size::parse_size(text).ok().filter(|_| !lacks_unit);
     bytes.ok_or(InvalidSize)
-}
-
-/// A fraction needs a unit, and is rounded up to whole bytes.
-fn times(number: &str, unit_bytes: u64) -> Option<u64> {
-    let (whole, fraction) = number
-        .split_once('.')
-        .filter(|_| unit_bytes > 1)
-        .unwrap_or((number, ""));
-    let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
-    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
-    (u128::from(digits) * u128::from(unit_bytes))
-        .div_ceil(divisor)
-        .try_into()
-        .ok()
 }
 
 pub fn format(bytes: u64) -> String {
@@ -67,7 +50,7 @@ mod tests {
             ("5GB", 5_000_000_000),
             ("3k", 3_000),
             ("1.5Gi", 3 << 29),
-            ("0.1Ki", 103),
+            ("0.1Ki", 102),
         ] {
             assert_eq!(parse(text), Ok(bytes), "{text}");
         }

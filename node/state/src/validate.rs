@@ -13,6 +13,9 @@ const TIME_MS_MIN: u64 = 100_000_000_000;
 /// Replaces the middle of a shortened text.
 const ELLIPSIS: &str = "\n[…]\n";
 
+/// The constraint on a field that must be omitted rather than empty.
+pub const NOT_EMPTY: &str = "must not be empty, 0 or null; omit it instead";
+
 /// The top-level fields of a request.
 pub const REQUEST: Fields = Fields::Request;
 
@@ -84,7 +87,10 @@ impl Fields {
     }
 
     pub fn name(self, name: &str, text: &str) -> Result<Name, Invalid> {
-        self.parsed(name, Name::parse(text))
+        match text {
+            "" => Err(self.invalid(name, "is required")),
+            _ => self.parsed(name, Name::parse(text)),
+        }
     }
 
     pub fn task_id(self, name: &str, text: &str) -> Result<TaskId, Invalid> {
@@ -103,6 +109,17 @@ impl Fields {
                 Err(self.invalid("id", constraint))
             }
             _ => self.task_id("id", text),
+        }
+    }
+
+    fn not_empty<T: Default + PartialEq>(
+        self,
+        name: &str,
+        value: Option<&T>,
+    ) -> Result<(), Invalid> {
+        match value == Some(&T::default()) {
+            true => Err(self.invalid(name, NOT_EMPTY)),
+            false => Ok(()),
         }
     }
 

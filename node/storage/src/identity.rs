@@ -41,7 +41,7 @@ const CURRENT: &str = "CURRENT";
 /// Longest name that `CURRENT` may hold.
 const NAME_BYTES_MAX: usize = 64;
 const STAMP: &str = "identity";
-/// Earlier versions ignore unknown files in a store directory, but not in the log's.
+/// In the store directory, because an unknown file in that of the log counts as damage.
 const PROBE: &str = "probe";
 /// A whole page, which the kernel need not read first.
 const PROBE_BYTES: usize = 4 << 10;

@@ -260,7 +260,7 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// Lengthens the log to at most `budget_bytes`, and records that in the stamp. After an error, it keeps its size.
-    /// Calls must not overlap, and earlier versions cannot open a log whose growth was interrupted.
+    /// Calls must not overlap.
     pub async fn grow(&self, home: &StoreDir, budget_bytes: u64) -> io::Result<()> {
         let (segments, fatal) = (self.owner.segments.clone(), self.owner.fatal.clone());
         let (to, home) = (segments.geometry().grown_to(budget_bytes), home.clone());

@@ -33,7 +33,7 @@ use super::log::{LogError, LogHooks};
 use super::log_store::{LogOptions, LogStore};
 use super::types::LogId;
 use crate::version::feature_level_known;
-use state::model::{Feature, Level};
+use state::model::Level;
 
 /// A snapshot file as it was found. The log id of a damaged file comes from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -237,9 +237,6 @@ pub async fn begin<D: Disk>(
     options: StartOptions<D>,
 ) -> Result<Started<D>, StartError> {
     let StartOptions { log, mut hooks, .. } = options;
-    let stamped = store_dir.clone();
-    hooks.allows_stale_sectors =
-        Box::new(move || stamped.stamp().feature_level.has(Feature::StaleLogSectors));
     match (&decision, &read) {
         (Decision::Start { .. }, Ok(recovered)) if recovered.frames > 0 => {
             store_dir.mark_initialized()?

@@ -72,8 +72,6 @@ steps! {
     // Normal operation of the log.
     FrameWrite,
     FrameSync,
-    NextSegmentZero,
-    NextSegmentSync,
     StaleSectorsZero,
     StaleSectorsSync,
     LogMarkWrite,

@@ -418,8 +418,7 @@ async fn reserved_space_is_zeroed_ahead_of_small_frames_even_after_large_ones() 
     let directory = TempDir::new().unwrap();
     segment::format(directory.path(), geometry, segment::Space::All).unwrap();
     let recovered = recover(directory.path(), geometry, 1, SystemDisk).unwrap();
-    let mut hooks = LogHooks::only_fatal(panics());
-    hooks.allows_stale_sectors = Box::new(|| true);
+    let hooks = LogHooks::only_fatal(panics());
     let mut log = LogStore::start(recovered, LogOptions::default(), hooks).unwrap();
     // These ones stand for blocks that were never written.
     let second = directory.path().join("segment-0001");

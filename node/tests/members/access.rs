@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cluster::POLL_INTERVAL;
 use raft::certs::Authority;
@@ -167,6 +168,41 @@ async fn a_store_with_initial_rules_serves_nobody_before_they_apply() {
         .client(&[0])
         .with_token_file(issuer.mount("web", 600));
     web.create(create("x")).await.unwrap();
+}
+
+/// A founder that restarts loses the initial rules, and adopted volumes may have none.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_requires_rules_serves_nobody_without_them() {
+    let mut cluster = Cluster::without_members("requires-rules");
+    cluster.arguments = vec![
+        "--require-rules".into(),
+        "--token-secret=shop/demo-credentials".into(),
+    ];
+    cluster.add_founders(1).unwrap();
+    cluster.bootstrap().await.unwrap();
+    let anonymous = cluster.client(&[0]);
+    let impatient = anonymous.clone().with_deadline(Duration::from_secs(1));
+    let error = impatient.create(create("x")).await.unwrap_err().to_string();
+    assert!(error.contains("access rules are not set yet"), "{error}");
+
+    let issuer = Issuer::new(cluster.dir.path());
+    let mut default = rule("web", &["Create"], "mail");
+    set(&cluster, &issuer, vec![default.clone()]).await;
+    let error = anonymous.create(create("x")).await.unwrap_err().to_string();
+    assert!(
+        !error.contains("demo-credentials"),
+        "no rule names its token: {error}"
+    );
+    default.to.push(v1::AccessCaller {
+        token: "default-app".into(),
+        ..Default::default()
+    });
+    set(&cluster, &issuer, vec![default]).await;
+    let error = anonymous.create(create("x")).await.unwrap_err().to_string();
+    assert!(
+        error.contains("get secret demo-credentials --namespace shop"),
+        "{error}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

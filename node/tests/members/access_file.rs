@@ -1,7 +1,6 @@
 //! Tests what callers can see of a store with an access file, as `taskstore dev --access` reads it.
 
 use std::fs;
-use std::process::Command;
 
 use http::Method;
 use serde_json::{Value, json};
@@ -10,9 +9,7 @@ use taskstore_api::v1;
 use tempfile::TempDir;
 
 use crate::records;
-use crate::support::{
-    Cluster, Output, Store, TASKSTORE, TIMEOUT, claim, claim_one, create, new_bucket, run_restore,
-};
+use crate::support::{Cluster, Output, Store, claim, claim_one, create, new_bucket, run_restore};
 
 const EVERYTHING: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
@@ -60,25 +57,6 @@ fn done(store: &Store, method: &str, path: &str, body: &Value) -> Value {
     let (status, response) = http_as(store, "owner", method, path, &body.to_string());
     assert!(status < 300, "{method} {path}: {response}");
     response
-}
-
-#[test]
-fn a_store_whose_level_is_too_low_for_its_rules_exits_with_the_reason() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("access.yaml");
-    fs::write(&file, "rules: [{to: [{certificate: a}], may: [Monitor]}]").unwrap();
-    let mut dev = Command::new("timeout");
-    dev.args([
-        &TIMEOUT.as_secs().to_string(),
-        TASKSTORE,
-        "dev",
-        "--feature-level=8",
-    ]);
-    dev.args(["--client-port=0", "--health-port=0", "--access"])
-        .arg(file);
-    let exited = Output::of(dev.arg("--data-dir").arg(dir.path().join("data")));
-    exited.assert_failed("require feature level 9, but the store is at level 8");
-    assert_eq!(exited.code, Some(1));
 }
 
 #[test]

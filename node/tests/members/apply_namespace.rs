@@ -78,7 +78,7 @@ async fn the_next_owner_resumes_what_a_revocation_has_paused_but_not_a_manual_pa
         name: "manual".into(),
         queue: "q".into(),
         cron: "0 0 1 1 *".into(),
-        paused: true,
+        paused: Some(true),
         ..Default::default()
     };
     cluster.client(&[0]).call(by_hand).await.unwrap();

@@ -91,8 +91,8 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     };
     let verified = by_identity(&["verify", "b-1", "--with-log"]).ok();
     assert!(verified.contains(&facts.state_hash), "{verified}");
-    let drilled = by_identity(&["drill", "--json"]).json();
-    assert_eq!(drilled["restorable"]["tasks"], 2, "{drilled}");
+    let tested = by_identity(&["test-restore", "--json"]).json();
+    assert_eq!(tested["restorable"]["tasks"], 2, "{tested}");
     by_identity(&["check"]).ok();
     std::fs::write(&token, "token-of-another-pod").unwrap();
     let rejected = by_identity(&["check"]);

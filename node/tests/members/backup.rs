@@ -91,6 +91,7 @@ async fn a_follower_backs_up_under_load_and_the_backup_verifies_without_the_clus
     let file = bucket.path().join("export.snapshot");
     run_backup(&bucket, &["export", "b-1", file.to_str().unwrap()]).ok();
     assert_eq!(std::fs::metadata(&file).unwrap().len(), facts.bytes);
+    assert!(crate::defaults::is_private(&file));
     let inspected = run_backup(&bucket, &["inspect", "b-2"]).ok();
     assert!(
         inspected.contains(&facts.r#ref.unwrap().checksum),
@@ -353,12 +354,12 @@ async fn dev_restores_from_the_bucket_of_a_lost_cluster() {
         cluster.kill(index);
     }
 
-    let drilled = run_backup(&bucket, &["drill", "--json"]).json();
-    assert_eq!(drilled["restorable"]["tasks"], 2, "{drilled}");
+    let tested = run_backup(&bucket, &["test-restore", "--json"]).json();
+    assert_eq!(tested["restorable"]["tasks"], 2, "{tested}");
 
     let laptop = tempfile::tempdir().unwrap();
     let restore = |more: &[&str]| run_restore(&bucket, &laptop, more);
-    let early = restore(&["--upto-time", "2020-01-01T00:00:00Z"]);
+    let early = restore(&["--target-time", "2020-01-01T00:00:00Z"]);
     early.assert_failed("time must not be before the end of the backup b-1");
     let restored = restore(&["--json"]).json();
     assert_eq!(restored["tasks"], 2, "{restored}");

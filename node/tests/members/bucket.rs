@@ -109,7 +109,7 @@ async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
     let again = with_gaps(&cluster, &bucket).await;
     let facts = (
         again.chains_started,
-        again.gap_to_ms,
+        again.gaps.len(),
         again.problem.as_str(),
     );
     assert_eq!(facts, (0, 0, ""));
@@ -128,7 +128,7 @@ async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported()
     assert!(reports.iter().all(|report| report.starting), "{reports:?}");
     assert_eq!((again.chains_started, again.problem.as_str()), (1, ""));
     assert!(
-        again.gap_from_ms >= first.wall_time_ms && again.gap_to_ms > again.gap_from_ms,
+        matches!(&again.gaps[..], [gap] if gap.from_ms >= first.wall_time_ms && gap.to_ms > gap.from_ms),
         "{again:?}"
     );
     // A later shipper continues the new chain, and still reports the gap.

@@ -67,7 +67,7 @@ async fn creates_are_throttled_for_a_learner_whose_link_is_slower_than_the_write
             queue.create(vec![task.clone()]).await.unwrap();
             let oldest = queue
                 .claim(v1::ClaimRequest {
-                    tasks_max: 1,
+                    max_tasks: 1,
                     ..claim(0)
                 })
                 .await

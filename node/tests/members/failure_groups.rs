@@ -55,7 +55,7 @@ fn fail_all(store: &Store, errors: &[String]) {
     let claimed = post(
         store,
         "queues/q/tasks:claim",
-        json!({"tasks_max": errors.len()}),
+        json!({"max_tasks": errors.len()}),
     );
     let fail = |(it, error): (&Value, &String)| json!({"fail": {"id": it["task"]["id"], "lease_token": it["lease_token"], "error": error, "discard": true}});
     let settles = claimed["tasks"]

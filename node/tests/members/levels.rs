@@ -1,15 +1,19 @@
 //! Tests the feature level: when it may be raised, and what a member does that is too old for its volume.
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 use cluster::Dev;
+use state::model::Level;
 use storage::identity::{Content, Volume};
 use storage::version::feature_level_known;
 use taskstore_api::{CallError, v1};
 use tonic::Code;
 
-use crate::support::{Cluster, NEXT_VERSION, Store, create, rejection};
+use crate::support::{Cluster, NEXT_VERSION, Output, Store, TASKSTORE, create, rejection};
+
+const TOO_LOW: &str = "feature level 9 is too low: this version serves only from level 10";
 
 fn unknown() -> u32 {
     feature_level_known().next().0
@@ -28,7 +32,15 @@ async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     let leader = cluster.leader().await;
     let raft = until_peers_support(&cluster, leader, feature_level_known().0).await;
     assert_eq!(raft.feature_level, feature_level_known().0);
-    cluster.raise_feature_level(leader, 1).await.unwrap();
+    cluster
+        .raise_feature_level(leader, raft.feature_level)
+        .await
+        .unwrap();
+    let rejected = rejection(cluster.raise_feature_level(leader, 9).await);
+    assert_eq!(
+        (rejected.code(), rejected.message()),
+        (Code::FailedPrecondition, TOO_LOW)
+    );
     for index in 0..3 {
         let rejected = rejection(cluster.raise_feature_level(index, unknown()).await);
         assert_eq!(rejected.code(), Code::FailedPrecondition);
@@ -40,22 +52,58 @@ async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_store_starts_at_the_held_level_and_keeps_it_across_restarts() {
-    let mut cluster = Cluster::blank(1);
-    cluster.kill(0);
-    cluster.start_with(0, &["--feature-level=6".into()]);
-    cluster.bootstrap().await.unwrap();
-    assert_eq!(cluster.raft(0).await.feature_level, 6);
+#[test]
+fn a_limit_below_the_first_served_level_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut dev = Command::new(TASKSTORE);
+    dev.args([
+        "dev",
+        "--feature-level=9",
+        "--client-port=0",
+        "--health-port=0",
+    ]);
+    Output::of(dev.arg("--data-dir").arg(dir.path())).assert_failed(TOO_LOW);
+}
 
+#[tokio::test]
+async fn a_store_without_an_operator_keeps_to_its_limit() {
+    let limit = format!("--feature-level={}", feature_level_known());
+    let store = Store::start_binary(NEXT_VERSION, &[&limit]);
+    let rejected = store.client().create(of_new_kind("a")).await.unwrap_err();
+    assert_eq!(rejected.reason(), "FEATURE_NOT_ACTIVE", "{rejected}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgraded_store_keeps_its_level_until_it_is_raised() {
+    let mut cluster = Cluster::serving(1).await;
     cluster.kill(0);
-    cluster.start(0);
+    cluster.start_binary(0, NEXT_VERSION);
     cluster.until_ready(0).await;
     cluster.client(&[0]).create(create("held")).await.unwrap();
-    assert_eq!(cluster.raft(0).await.feature_level, 6);
+    assert_eq!(cluster.raft(0).await.feature_level, feature_level_known().0);
 
-    cluster.raise_feature_level(0, 7).await.unwrap();
-    cluster.until_raft(0, |raft| raft.feature_level == 7).await;
+    cluster.raise_feature_level(0, unknown()).await.unwrap();
+    create_new_kind(&cluster, 0, "new").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quorum_is_enough_for_the_level_and_the_budgets() {
+    let mut cluster = Cluster::blank(3);
+    for index in 0..3 {
+        cluster.format(index).await.unwrap();
+    }
+    cluster.kill(2);
+    cluster.initialize(0).await.unwrap();
+    for index in 0..2 {
+        let raft = cluster.until_ready(index).await.raft.unwrap();
+        assert_eq!(raft.feature_level, Level::FIRST_SERVED.0);
+        cluster
+            .until(index, |status| status.capacity.is_some())
+            .await;
+    }
+    cluster.start(2);
+    cluster.until_ready(2).await;
+    cluster.client(&[2]).create(create("late")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,7 @@ mod crashes;
 mod crashing_entry;
 mod damage;
 mod data_directories;
+mod defaults;
 mod divergence;
 mod environment;
 mod errors;

@@ -90,7 +90,7 @@ fn flip(numbers: &[usize]) -> impl FnOnce(PathBuf) {
 /// Claims every task, and returns the numbers of those that are dead-lettered instead.
 async fn lost(client: &TaskStoreClient) -> Vec<usize> {
     let all = v1::ClaimRequest {
-        tasks_max: 100,
+        max_tasks: 100,
         ..claim(0)
     };
     let claimed = client.claim(all).await.unwrap().tasks;

@@ -32,6 +32,27 @@ pub fn apply(store: &Store, text: &str, more: &[&str]) -> Output {
 }
 
 #[test]
+fn a_setting_is_read_under_the_name_that_set_it() {
+    let (store, path) = (Store::start(), "/v1/namespaces/default/queues/mail");
+    store.done(&["queue", "set", "mail", "--max-attempts", "7"]);
+    let mut settings = store.http("GET", path, "")["settings"].take();
+    settings["rate_limit"] = 10.into();
+    assert_eq!(
+        store.http("PUT", path, &settings.to_string())["settings"],
+        settings
+    );
+    assert_eq!(queue(&store, "mail")["settings"], settings);
+    assert_eq!(settings["max_attempts"], 7);
+    store.http(
+        "POST",
+        &format!("{path}/tasks"),
+        r#"{"id": "a", "timeout_ms": 5000}"#,
+    );
+    let task = store.run(&["task", "get", "a", "--json"]).json();
+    assert_eq!([&task["max_attempts"], &task["timeout_ms"]], [7, 5_000]);
+}
+
+#[test]
 fn only_the_given_settings_change() {
     let store = Store::start();
     let set = |options: &[&str]| store.done(&[&["queue", "set", "mail"], options].concat());
@@ -44,9 +65,12 @@ fn only_the_given_settings_change() {
         "queue mail: max_concurrency 5 -> 10\n"
     );
     assert_eq!(set(&["--max-concurrency", "10"]), "queue mail: unchanged\n");
-    assert_eq!(queue(&store, "mail")["rules"]["keep_ms"], 172_800_000);
+    assert_eq!(
+        queue(&store, "mail")["settings"]["retention_ms"],
+        172_800_000
+    );
     set(&["--retention", "default"]);
-    assert_eq!(queue(&store, "mail")["rules"]["keep_ms"], 0);
+    assert_eq!(queue(&store, "mail")["settings"]["retention_ms"], 0);
     for (options, code, expected) in [
         (&["--retention", "30"][..], 2, "with a unit"),
         (&["--max-concurrency", "0"], 2, "greater than 0, or default"),
@@ -203,7 +227,7 @@ fn a_queue_is_deleted_with_its_tasks_only_on_request() {
     assert_eq!(deleted, "mail deleted\n");
     let listed = store.run(&["queue", "list", "--json"]).json();
     assert_eq!(listed["queues"], serde_json::json!([]));
-    assert_eq!(queue(&store, "mail")["rules"]["running_max"], 0);
+    assert_eq!(queue(&store, "mail")["settings"]["max_concurrency"], 0);
 }
 
 #[test]
@@ -274,7 +298,7 @@ fn apply_changes_nothing_if_a_queue_with_tasks_would_lose_its_order() {
     let initial = "queues: {a: {max_length: 5}, m: {ordered: true}, z: {max_length: 5}}";
     assert_eq!(apply(&store, initial, &[]).err, "");
     store.done(&["task", "create", "m"]);
-    let before = ["a", "m", "z"].map(|name| queue(&store, name)["rules"].take());
+    let before = ["a", "m", "z"].map(|name| queue(&store, name)["settings"].take());
 
     for file in ["queues: {a: {}, m: {}, z: {}}", "queues: {a: {}}"] {
         for more in [&[][..], &["--dry-run"]] {
@@ -284,7 +308,7 @@ fn apply_changes_nothing_if_a_queue_with_tasks_would_lose_its_order() {
                 "{}",
                 failed.err
             );
-            let after = ["a", "m", "z"].map(|name| queue(&store, name)["rules"].take());
+            let after = ["a", "m", "z"].map(|name| queue(&store, name)["settings"].take());
             assert_eq!(after, before);
         }
     }
@@ -367,7 +391,7 @@ fn length_and_size_limits_are_set_by_flag_and_by_file() {
         "--max-bytes",
         "200MiB",
     ]);
-    let settings = &queue(&store, "mail")["rules"];
+    let settings = &queue(&store, "mail")["settings"];
     assert_eq!(settings["max_length"], 100);
     assert_eq!(settings["max_bytes"], 200 << 20);
     let yaml = "queues: {mail: {max_length: default, max_bytes: 1GiB}}";

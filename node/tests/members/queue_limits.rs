@@ -16,7 +16,7 @@ async fn set_limit(client: &TaskStoreClient, max_length: u64) {
     let request = v1::SetQueueRequest {
         namespace: "shop".into(),
         queue: "mail".into(),
-        rules: Some(v1::QueueRules {
+        settings: Some(v1::QueueSettings {
             max_length,
             ..Default::default()
         }),
@@ -167,10 +167,9 @@ fn a_batch_fails_as_a_whole_only_if_none_of_its_tasks_exists() {
     let incarnation = "taskstore-incarnation: 1";
     for (headers, status) in [
         (&["prefer: wait=5, handling=lenient"][..], 200),
-        (&[incarnation], 200),
-        (&[incarnation, "user-agent: Go-http-client/1.1"], 200),
+        (&[incarnation], 429),
+        (&[incarnation, "user-agent: Go-http-client/1.1"], 429),
         (&[incarnation, "user-agent: curl/8"], 429),
-        (&[incarnation, "prefer: handling=strict"], 429),
     ] {
         let body = json!({"tasks": [large]}).to_string();
         let response = store.send("POST", path, headers, body.as_bytes());

@@ -173,16 +173,12 @@ fn an_error_has_the_spelling_and_the_unit_that_were_typed() {
     for (line, expected) in [
         ("task get a --wait 100s", "--wait must be at most 1m"),
         (
-            "task get a --wait-ms 100000",
-            "--wait-ms must be at most 60000",
-        ),
-        (
             "task claim a --max-bytes 1GB",
             "--max-bytes must be at most 3MiB",
         ),
         (
-            "task create a --attempts-max=1001",
-            "--attempts-max must be at most 1000, got 1001",
+            "task create a --max-attempts=1001",
+            "--max-attempts must be at most 1000, got 1001",
         ),
         (
             "task create a --replace",
@@ -207,4 +203,26 @@ fn an_error_has_the_spelling_and_the_unit_that_were_typed() {
         .assert_failed("wait_ms must be 0 to 60000");
     let file = "queues: {a: {rateLimit: 1, ratePeriod: 30d}}";
     apply(&store, file, &[]).assert_failed("queue a: ratePeriod must be at most 1d\n");
+}
+
+#[test]
+fn an_error_in_a_file_names_its_line_and_its_cause() {
+    let store = Store::start();
+    for (settings, expected) in [
+        (
+            "every: 1h",
+            "queues.yaml: line 2: schedule a: queue is required",
+        ),
+        (
+            "queue: q\n    cron: 61 * * * *",
+            "queues.yaml: line 4: schedule a: cron",
+        ),
+        (
+            "queue: q\n\tevery: 1h",
+            "queues.yaml: line 4: YAML needs spaces here, not a tab",
+        ),
+    ] {
+        let file = format!("schedules:\n  a:\n    {settings}\n");
+        apply(&store, &file, &[]).assert_failed(expected);
+    }
 }

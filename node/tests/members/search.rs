@@ -23,7 +23,7 @@ async fn add(client: &TaskStoreClient, kind: &str, count: u32, error: &str, disc
         return;
     }
     let request = v1::ClaimRequest {
-        tasks_max: count,
+        max_tasks: count,
         lease_ms: 600_000,
         ..claim(0)
     };
@@ -64,7 +64,7 @@ async fn count(client: &TaskStoreClient, filter: &v1::Filter, action: v1::Action
 }
 
 async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) -> Vec<String> {
-    let is_payload_search = !filter.payload_contains.is_empty();
+    let is_payload_search = filter.payload_contains.is_some();
     let request = v1::ListRequest {
         namespace: "shop".into(),
         queue: filter.queue,
@@ -115,23 +115,29 @@ async fn lists_counts_and_actions_agree() {
         sizes,
         [("no template for *", 600, 600), ("Bounced: *", 0, 30)]
     );
-    let new = filter(|it| it.fingerprint = groups[0].fingerprint.clone());
+    let new = filter(|it| it.fingerprint = Some(groups[0].fingerprint.clone()));
     for (filter, expected) in [
         (new.clone(), (1_200, 600)),
-        (filter(|it| it.error = "bOUNCED".into()), (30, 0)),
+        (filter(|it| it.error = Some("bOUNCED".into())), (30, 0)),
         (
-            filter(|it| it.payload_contains = "OLD@example".into()),
+            filter(|it| it.payload_contains = Some("OLD@example".into())),
             (30, 0),
         ),
         (
-            filter(|it| it.payload_contains = "new@".into()),
+            filter(|it| it.payload_contains = Some("new@".into())),
             (1_200, 600),
         ),
-        (filter(|it| it.error = "nothing".into()), (0, 0)),
-        (filter(|it| it.kind = "waiting".into()), (5, 5)),
-        (filter(|it| it.group = "of-old".into()), (30, 0)),
-        (filter(|it| it.before_ms = groups[0].first_ms), (30, 0)),
-        (filter(|it| it.since_ms = groups[0].last_ms), (605, 605)),
+        (filter(|it| it.error = Some("nothing".into())), (0, 0)),
+        (filter(|it| it.kind = Some("waiting".into())), (5, 5)),
+        (filter(|it| it.group = Some("of-old".into())), (30, 0)),
+        (
+            filter(|it| it.before_ms = Some(groups[0].first_ms)),
+            (30, 0),
+        ),
+        (
+            filter(|it| it.since_ms = Some(groups[0].last_ms)),
+            (605, 605),
+        ),
         (
             filter(|it| it.push_states(v1::TaskState::Available)),
             (5, 5),
@@ -153,13 +159,12 @@ async fn lists_counts_and_actions_agree() {
         );
     }
 
-    assert_eq!(count(client, &new, v1::Action::Cancel).await, (600, 600));
+    assert_eq!(count(client, &new, v1::Action::Cancel).await, (1_200, 600));
     let retry = v1::ActRequest {
-        workflow: String::new(),
         namespace: "shop".into(),
         filter: Some(new),
         action: v1::Action::Run.into(),
-        ids: Vec::new(),
+        ..Default::default()
     };
     while client.call(retry.clone()).await.unwrap().more {}
     let stats = stats(client).await;

@@ -14,7 +14,7 @@ fn on_queues(may: &[&str], queues: &str) -> Value {
     json!({"to": [{"token": "guest"}], "may": may, "queues": [queues], "namespaces": ["n"]})
 }
 
-/// The rule that earlier versions required of every SQS client.
+/// A rule on the records of SQS, which a stored configuration may still have.
 fn on_sqs_keys() -> Value {
     json!({"to": [{"token": "guest"}], "may": ["Read", "Write"], "keys": ["sqs/*"], "namespaces": ["n"]})
 }

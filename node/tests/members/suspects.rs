@@ -32,12 +32,12 @@ async fn an_idle_worker_gets_the_suspect_that_a_busy_one_cannot_take() {
     }
     for crashes in [2, 4] {
         let both = v1::ClaimRequest {
-            tasks_max: 2,
+            max_tasks: 2,
             lease_ms: 100,
             ..claim(0)
         };
         assert_eq!(client.claim(both).await.unwrap().tasks.len(), 2);
-        while !matches!(stats(&client).await, it if it.abandoned_total == crashes && it.available == 2)
+        while !matches!(stats(&client).await, it if it.lease_expirations_total == crashes && it.available == 2)
         {
         }
     }

@@ -1,6 +1,7 @@
-//! Tests rolling updates under load, from earlier releases to this one and back.
+//! Tests rolling updates under load, from the baseline to this build and back. The baseline is the last release.
 
-mod buckets;
+mod held;
+mod switchover;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +10,10 @@ use bytes::Bytes;
 use limits::{LOG_BUDGET_BYTES_MIN, STATE_HASH_INTERVAL_MS};
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
-use state::model::{Feature, Level};
-use storage::version::feature_level_known;
 use taskstore_api::{Records, v1};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::levels::until_peers_support;
 use crate::support::{Cluster, Hashes, TASKSTORE, TIMEOUT, create_with, get, totals};
 
 const PAYLOAD_BYTES: usize = 2_000;
@@ -27,7 +25,11 @@ const PACE: Pace = Pace {
     backlog: 50,
 };
 
-/// Tasks without end: alone, in groups and with unique keys, since each kind has its own command up to level 4.
+fn baseline() -> String {
+    std::env::var("TASKSTORE_BASELINE").unwrap()
+}
+
+/// Tasks without end: alone, in groups and with unique keys.
 struct Mixed;
 
 impl Job for Mixed {
@@ -89,8 +91,8 @@ impl Upgrade {
         upgrade
     }
 
-    /// After the step, each member takes a snapshot and leads. Then the load ends, because earlier releases report
-    /// only the hash of their current state.
+    /// After the step, each member takes a snapshot and leads. Then the load ends, and the members must be
+    /// identical.
     async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster, &mut Work)) {
         let cluster = &mut self.cluster;
         let id = format!("waiting-{}", self.waiting.len());
@@ -144,11 +146,10 @@ impl Upgrade {
     }
 
     /// Each member starts from its own files, and then from a snapshot.
-    async fn roll(&mut self, binary: &str, expected_level: u32) {
+    async fn roll(&mut self, binary: &str) {
         for index in 0..3 {
             self.restart(index, binary, Outage::Short).await;
             self.restart(index, binary, Outage::Long).await;
-            assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
         }
     }
 
@@ -162,16 +163,6 @@ impl Upgrade {
         let limit = Duration::from_millis(STATE_HASH_INTERVAL_MS) + TIMEOUT;
         let matched = timeout(limit, matched).await;
         matched.expect("members report recent hashes at equal indexes");
-    }
-
-    async fn finalize(&mut self) {
-        self.under_load(async |cluster, _| {
-            let (leader, level) = (cluster.leader().await, feature_level_known().0);
-            let before = until_peers_support(cluster, leader, level).await;
-            assert!(before.feature_level < level, "the level has already risen");
-            cluster.raise_feature_level(leader, level).await.unwrap();
-        })
-        .await;
     }
 }
 
@@ -192,7 +183,6 @@ async fn fill_log(cluster: &Cluster) {
     let records = Records::new(client, "shop");
     let put = v1::Put {
         key: "filler".into(),
-        // The limit at level 6.
         value: vec![1; 256 << 10].into(),
         ..Default::default()
     };
@@ -208,62 +198,13 @@ async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the program that TASKSTORE_EARLIER names"]
-async fn clients_without_a_token_keep_working_during_a_rolling_update() {
-    let earlier = std::env::var("TASKSTORE_EARLIER").unwrap();
-    let mut upgrade = Upgrade::start(&earlier).await;
-    for index in 0..3 {
-        upgrade.restart(index, TASKSTORE, Outage::Short).await;
-    }
-    upgrade.finalize().await;
-}
-
-/// Holds the level of the earlier binary, goes back to that binary, upgrades again, and finalizes if there is a later
-/// level.
-async fn upgrade_revert_and_finalize(variable: &str, level: u32) {
-    let earlier = std::env::var(variable).unwrap();
-    let mut upgrade = Upgrade::start(&earlier).await;
-    if Level(level).has(Feature::Checkpoints) {
-        // Then the next roll leaves each member with files from a delta, which the earlier version must read.
-        upgrade.roll(TASKSTORE, level).await;
-    }
-    for binary in [TASKSTORE, &earlier, TASKSTORE] {
-        upgrade.roll(binary, level).await;
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_BASELINE names"]
+async fn an_upgrade_from_the_baseline_loses_nothing_and_can_be_reverted() {
+    let baseline = baseline();
+    let mut upgrade = Upgrade::start(&baseline).await;
+    // The second roll leaves each member with files from a delta, which the baseline must read.
+    for binary in [TASKSTORE, TASKSTORE, &baseline, TASKSTORE] {
+        upgrade.roll(binary).await;
     }
     upgrade.until_recent_hashes_match().await;
-    if Level(level) == feature_level_known() {
-        return;
-    }
-    upgrade.finalize().await;
-
-    let cluster = &mut upgrade.cluster;
-    cluster.start_binary(0, &earlier);
-    cluster.until_phase(0, v1::MemberPhase::TooOld).await;
-    cluster.start(0);
-    cluster.until_ready(0).await;
-    upgrade.roll(TASKSTORE, feature_level_known().0).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_6 names"]
-async fn an_upgrade_from_level_6_can_be_reverted_until_it_is_finalized() {
-    upgrade_revert_and_finalize("TASKSTORE_LEVEL_6", 6).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_7 names"]
-async fn an_upgrade_from_level_7_can_be_reverted_until_it_is_finalized() {
-    upgrade_revert_and_finalize("TASKSTORE_LEVEL_7", 7).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_8 names"]
-async fn an_upgrade_from_level_8_can_be_reverted_until_it_is_finalized() {
-    upgrade_revert_and_finalize("TASKSTORE_LEVEL_8", 8).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_9 names"]
-async fn an_upgrade_from_level_9_can_be_reverted_until_it_is_finalized() {
-    upgrade_revert_and_finalize("TASKSTORE_LEVEL_9", 9).await;
 }

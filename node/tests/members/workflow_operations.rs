@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::access_file::{http_as, start_with_rules};
-use crate::support::{Cluster, Store, TASKSTORE, run};
+use crate::support::{Cluster, Store, run};
 use crate::workflows::{create, settle, state};
 
 /// `charge`, and then `ship`.
@@ -117,7 +117,7 @@ fn a_routine_delete_takes_the_stopped_steps_of_the_dead_letters_that_it_removes(
             &effects.to_string(),
         );
         settle(&store, "q", "fail --discard");
-        let act = json!({"action": "DELETE", "filter": {"queue": "q", field: 1}});
+        let act = json!({"action": "DELETE", "filter": {"queue": "q", field: 1, "all": true}});
         let done = store.http("POST", "/v1/namespaces/default/tasks:act", &act.to_string());
         assert_eq!([&done["tasks"], &done["spared"]], [2, 0], "{field}");
     }
@@ -151,21 +151,6 @@ fn a_purge_by_label_erases_a_cancelled_workflow() {
         let filter = format!("{queue} --state completed,cancelled --label ada");
         assert_eq!(delete(&store, &filter)[..2], [1, 0]);
     }
-}
-
-#[test]
-fn at_level_9_only_a_purge_by_kind_is_routine() {
-    let store = Store::start_binary(TASKSTORE, &["--feature-level=9"]);
-    order(&store);
-    settle(&store, "charge", "complete");
-    assert_eq!(
-        delete(&store, "charge --state completed --kind card"),
-        [0, 1, 0]
-    );
-    assert_eq!(
-        delete(&store, "charge --state completed --label ada"),
-        [1, 0, 0]
-    );
 }
 
 #[test]

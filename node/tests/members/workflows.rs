@@ -219,7 +219,7 @@ fn a_routine_delete_spares_a_needed_result_and_an_erasure_stops_its_reader() {
     settle(&store, "a", "complete");
     for filter in [
         json!({"queue": "a", "states": ["COMPLETED"]}),
-        json!({"queue": "a", "since_ms": 1}),
+        json!({"queue": "a", "since_ms": 1, "all": true}),
     ] {
         let delete = json!({"action": "DELETE", "filter": filter}).to_string();
         let done = store.http("POST", "/v1/namespaces/default/tasks:act", &delete);

@@ -103,19 +103,24 @@ async fn server(mut it: Fixture, start: &mut Command, address: &str) -> Result<(
 
 fn retried(kind: &str) -> NewTask {
     NewTask {
-        attempts_max: 2,
+        max_attempts: 2,
         ..task(kind, kind)
     }
 }
 
 async fn outcomes(it: &Fixture, failed: &str, rejected: &str) -> Result<()> {
     let bytes = Vec::from_iter((0..=u8::MAX).cycle().take(1 << 20));
-    it.create(NewTask {
-        payload: bytes.clone().into(),
-        ..task("large", "echo")
-    })
-    .await?;
+    for (id, size) in [("large", 64 << 10), ("huge", 1 << 20)] {
+        let payload = bytes[..size].to_vec().into();
+        it.create(NewTask {
+            payload,
+            ..task(id, "echo")
+        })
+        .await?;
+    }
     assert!(it.until_state("large", Completed).await?.result == bytes[..64 << 10]);
+    let error = it.until_state("huge", Discarded).await?.error;
+    assert!(error.contains("output of 1048576 bytes"), "{error}");
 
     let group = " $(id) `id` \"é\" 1+1 %41 ";
     it.create(NewTask {
@@ -149,7 +154,7 @@ async fn outcomes(it: &Fixture, failed: &str, rejected: &str) -> Result<()> {
 
 async fn hang_and_cancel(it: &Fixture, has_stopped: impl Fn(&str) -> bool) -> Result<()> {
     it.create(NewTask {
-        run_ms_max: LEASE_MS,
+        timeout_ms: LEASE_MS,
         ..task("hang", "hang")
     })
     .await?;
@@ -191,7 +196,7 @@ async fn failover(it: &mut Fixture, mut worker: Process) -> Result<()> {
     it.resume("long")?;
     let long = it.until_state("long", Completed).await?;
     assert_eq!(long.result.trim_ascii(), b"hello");
-    assert_eq!((long.abandonments, it.starts("long").len()), (0, 1));
+    assert_eq!((long.lease_expirations, it.starts("long").len()), (0, 1));
     it.until_state("later", Completed).await?;
     worker.signal(cluster::Signal::TERM)?;
     assert!(worker.exit(TIMEOUT).await?.success());

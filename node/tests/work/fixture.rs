@@ -23,7 +23,7 @@ pub fn task(id: &str, kind: &str) -> v1::NewTask {
         id: id.into(),
         kind: kind.into(),
         payload: "hello".into(),
-        attempts_max: 1,
+        max_attempts: 1,
         ..Default::default()
     }
 }

@@ -119,7 +119,7 @@ async fn an_outage_uses_no_attempts_and_a_lone_crashing_task_uses_all() -> Resul
     it.until_state("interrupted", Completed).await?;
 
     it.create(NewTask {
-        attempts_max: 2,
+        max_attempts: 2,
         ..task("poison", "poison")
     })
     .await?;

@@ -67,12 +67,16 @@ async fn a_second_signal_stops_the_commands() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn the_task_of_a_killed_worker_runs_again() -> Result<()> {
+async fn the_command_of_a_killed_worker_stops_and_its_task_runs_again() -> Result<()> {
     let it = Fixture::start(1).await?;
-    let mut worker = it.work(&["--lease=3s", "--", "sh", "-c", STUBBORN]).await?;
+    // The guard knows of a command by the time that it gets its payload.
+    let script = format!("cat > /dev/null; {STUBBORN}");
+    let mut worker = it.work(&["--lease=3s", "--", "sh", "-c", &script]).await?;
     it.create(task("one", "")).await?;
-    it.until_started("one").await?;
+    let command = it.until_started("one").await?;
     worker.kill();
+    it.until("the command to end", || !is_running(command))
+        .await?;
     let _worker = it.work(&["--", "cat"]).await?;
     assert_eq!(it.until_state("one", Completed).await?.result, "hello");
     Ok(())

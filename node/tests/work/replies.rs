@@ -19,6 +19,7 @@ async fn app() -> Result<String> {
         let (status, header) = match field("kind") {
             "pause" => (429, ("taskstore-pause-group", "3600")),
             "busy" => (429, ("retry-after", "3600")),
+            "crash" => (503, ("server", "envoy")),
             "moved" => (302, ("location", "/login?secret=1")),
             _ => (200, ("content-type", "text/plain")),
         };
@@ -91,7 +92,7 @@ async fn a_handler_gets_its_parent_and_the_last_progress() -> Result<()> {
         let claim = v1::ClaimRequest {
             namespace: namespace.clone(),
             queues: vec![queue],
-            tasks_max: 2,
+            max_tasks: 2,
             ..Default::default()
         };
         for (claimed, (progress, _)) in it.client.claim(claim).await?.tasks.into_iter().zip(cases) {
@@ -126,6 +127,17 @@ async fn a_handler_gets_its_parent_and_the_last_progress() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
+async fn a_task_that_always_gets_a_proxys_503_uses_its_attempts() -> Result<()> {
+    let it = Fixture::start(1).await?;
+    let _worker = it.work(&[&app().await?]).await?;
+    it.create(task("one", "crash")).await?;
+    let error = it.until_state("one", Discarded).await?.error;
+    assert!(error.starts_with("HTTP 503"), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_error_of_a_redirect_has_its_target_without_the_query() -> Result<()> {
     let it = Fixture::start(1).await?;
     let flag = app().await?;
@@ -137,24 +149,22 @@ async fn the_error_of_a_redirect_has_its_target_without_the_query() -> Result<()
 }
 
 #[tokio::test]
-async fn json_that_would_be_cut_off_is_dead_lettered_and_text_is_truncated() -> Result<()> {
+async fn output_over_the_limit_is_dead_lettered_unless_it_is_no_result() -> Result<()> {
     let it = Fixture::start(1).await?;
+    let large = |id| NewTask {
+        payload: "[INFO] ".repeat(10_000).into(),
+        max_attempts: 5,
+        ..task(id, "")
+    };
+    let worker = it.work(&["--no-result", "--", "cat"]).await?;
+    it.create(large("log")).await?;
+    assert_eq!(it.until_state("log", Completed).await?.result, "");
+    drop(worker);
+
     let _worker = it.work(&["--", "cat"]).await?;
-    let json = serde_json::to_string(&Vec::from_iter(0..20_000))?;
-    for (id, payload) in [("text", format!("[INFO] {json}")), ("json", json)] {
-        it.create(NewTask {
-            payload: payload.into(),
-            attempts_max: 5,
-            ..task(id, "")
-        })
-        .await?;
-    }
-    assert_eq!(
-        it.until_state("text", Completed).await?.result.len(),
-        64 << 10
-    );
-    let dead = it.until_task("json", |task| task.finished_ms > 0).await?;
+    it.create(large("result")).await?;
+    let dead = it.until_task("result", |task| task.finished_ms > 0).await?;
     assert_eq!((dead.state(), dead.attempts), (Discarded, 1));
-    assert!(dead.error.contains("JSON of over 64 KiB"), "{}", dead.error);
+    assert!(dead.error.contains("--no-result"), "{}", dead.error);
     Ok(())
 }

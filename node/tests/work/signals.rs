@@ -41,7 +41,12 @@ async fn start_one_of_two(it: &Fixture) -> Result<Pid> {
 }
 
 async fn assert_drained(it: &Fixture) -> Result<()> {
-    assert_eq!(it.until_state("running", Completed).await?.abandonments, 0);
+    assert_eq!(
+        it.until_state("running", Completed)
+            .await?
+            .lease_expirations,
+        0
+    );
     assert!(it.starts("waiting").is_empty());
     it.until_state("waiting", Available).await.map(drop)
 }
@@ -123,11 +128,11 @@ async fn pid_1_reaps_orphans_even_outside_their_process_group() -> Result<()> {
     it.until_state("one", Completed).await?;
     // Unlike `child_of`, this includes zombies.
     let parent = format!("\nPPid:\t{}\n", child_of(container.pid())?.as_raw_pid());
-    let has_children = || {
+    let children = || {
         let all = std::fs::read_dir("/proc").unwrap().flatten();
-        let mut statuses = all.flat_map(|it| std::fs::read_to_string(it.path().join("status")));
-        statuses.any(|status| status.contains(&parent))
+        let statuses = all.flat_map(|it| std::fs::read_to_string(it.path().join("status")));
+        statuses.filter(|status| status.contains(&parent)).count()
     };
-    it.until("the orphans to be reaped", || !has_children())
+    it.until("only the guard to be left", || children() == 1)
         .await
 }

@@ -273,6 +273,7 @@ pub mod admin_client {
             self.inner.unary(req, path, codec).await
         }
         /// Raises the store's feature level. Leader only. Rejected, naming a member, unless every member supports the level.
+        /// A level below 10 is rejected too, because a store raises itself to that before it serves.
         /// Afterwards, members that don't support it cannot start. Idempotent.
         pub async fn raise_feature_level(
             &mut self,
@@ -479,7 +480,7 @@ pub mod admin_client {
             self.inner.unary(req, path, codec).await
         }
         /// Sets the access rules (RBAC) of the client port. Leader only, except that a founding member accepts them before
-        /// Initialize, and then serves no clients until they take effect. Requires feature level 5.
+        /// Initialize, and then serves no clients until they take effect.
         pub async fn set_access(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetAccessRequest>,
@@ -504,7 +505,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "SetAccess"));
             self.inner.unary(req, path, codec).await
         }
-        /// Replaces the namespace quotas. Leader only. Requires feature level 7. Idempotent.
+        /// Replaces the namespace quotas. Leader only. Idempotent.
         pub async fn set_quotas(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetQuotasRequest>,
@@ -555,7 +556,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "ApplyNamespace"));
             self.inner.unary(req, path, codec).await
         }
-        /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
+        /// Allows a standby to take over from this store, or withdraws the permission. Leader only.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         pub async fn set_takeover(
             &mut self,
@@ -689,6 +690,7 @@ pub mod admin_server {
             tonic::Status,
         >;
         /// Raises the store's feature level. Leader only. Rejected, naming a member, unless every member supports the level.
+        /// A level below 10 is rejected too, because a store raises itself to that before it serves.
         /// Afterwards, members that don't support it cannot start. Idempotent.
         async fn raise_feature_level(
             &self,
@@ -734,9 +736,7 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::FindPredecessorsResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("find_predecessors is not implemented"))
-        }
+        >;
         /// Server streaming response type for the ShipLog method.
         type ShipLogStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<crate::v1::LogShipped, tonic::Status>,
@@ -758,9 +758,7 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ShipLogAtStopResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("ship_log_at_stop is not implemented"))
-        }
+        >;
         /// Applies backup retention to this cluster's lineage. Never deletes the newest backup.
         async fn prune_backups(
             &self,
@@ -770,7 +768,7 @@ pub mod admin_server {
             tonic::Status,
         >;
         /// Sets the access rules (RBAC) of the client port. Leader only, except that a founding member accepts them before
-        /// Initialize, and then serves no clients until they take effect. Requires feature level 5.
+        /// Initialize, and then serves no clients until they take effect.
         async fn set_access(
             &self,
             request: tonic::Request<crate::v1::SetAccessRequest>,
@@ -778,16 +776,14 @@ pub mod admin_server {
             tonic::Response<crate::v1::SetAccessResponse>,
             tonic::Status,
         >;
-        /// Replaces the namespace quotas. Leader only. Requires feature level 7. Idempotent.
+        /// Replaces the namespace quotas. Leader only. Idempotent.
         async fn set_quotas(
             &self,
             request: tonic::Request<crate::v1::SetQuotasRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetQuotasResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("set_quotas is not implemented"))
-        }
+        >;
         /// Brings queues and schedules of one namespace to a declared state, outside the access rules. All items are checked
         /// before any is changed. Fails with FAILED_PRECONDITION if the namespace has moved to another store. Idempotent.
         async fn apply_namespace(
@@ -796,10 +792,8 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ApplyNamespaceResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("apply_namespace is not implemented"))
-        }
-        /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
+        >;
+        /// Allows a standby to take over from this store, or withdraws the permission. Leader only.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         async fn set_takeover(
             &self,
@@ -807,9 +801,7 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetTakeoverResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("set_takeover is not implemented"))
-        }
+        >;
         /// Requests the promotion of a standby, and responds immediately. The member's status reports the progress. A request
         /// does not survive a restart, and a switchover never replaces a failover. Idempotent.
         async fn promote(
@@ -818,9 +810,7 @@ pub mod admin_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::PromoteResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("promote is not implemented"))
-        }
+        >;
     }
     #[derive(Debug)]
     pub struct AdminServer<T> {
@@ -2441,8 +2431,8 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "SettleBatch"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker
-        /// can call it every second. The result is a hint: extend such a lease to find out.
+        /// Returns which of a worker's leases may have ended, for example by a cancellation, and which tasks are paused. It
+        /// writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out.
         pub async fn check_leases(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CheckLeasesRequest>,
@@ -2490,7 +2480,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Run"));
             self.inner.unary(req, path, codec).await
         }
-        /// Cancels a task. If it is running, its worker loses the lease.
+        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CancelRequest>,
@@ -2876,17 +2866,15 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleBatchResponse>,
             tonic::Status,
         >;
-        /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker
-        /// can call it every second. The result is a hint: extend such a lease to find out.
+        /// Returns which of a worker's leases may have ended, for example by a cancellation, and which tasks are paused. It
+        /// writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out.
         async fn check_leases(
             &self,
             request: tonic::Request<crate::v1::CheckLeasesRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::CheckLeasesResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("check_leases is not implemented"))
-        }
+        >;
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
         /// its expiration.
         async fn run(
@@ -2896,7 +2884,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Cancels a task. If it is running, its worker loses the lease.
+        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
         async fn cancel(
             &self,
             request: tonic::Request<crate::v1::CancelRequest>,
@@ -2934,9 +2922,7 @@ pub mod tasks_server {
         async fn get_workflow(
             &self,
             request: tonic::Request<crate::v1::GetWorkflowRequest>,
-        ) -> std::result::Result<tonic::Response<crate::v1::Workflow>, tonic::Status> {
-            Err(tonic::Status::unimplemented("get_workflow is not implemented"))
-        }
+        ) -> std::result::Result<tonic::Response<crate::v1::Workflow>, tonic::Status>;
         /// Lists a namespace's workflows, newest first. Omits those with a step that the caller may not read. Paginated.
         async fn list_workflows(
             &self,
@@ -2944,9 +2930,7 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListWorkflowsResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("list_workflows is not implemented"))
-        }
+        >;
         /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
         async fn count(
             &self,
@@ -2954,9 +2938,7 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::CountResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("count is not implemented"))
-        }
+        >;
         /// Groups a queue's retrying and dead-lettered tasks by the cause of their last error.
         async fn list_failures(
             &self,
@@ -2964,9 +2946,7 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListFailuresResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("list_failures is not implemented"))
-        }
+        >;
         /// Returns a queue's task counts.
         async fn queue_stats(
             &self,
@@ -2990,9 +2970,7 @@ pub mod tasks_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListWorkersResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("list_workers is not implemented"))
-        }
+        >;
         /// Returns the status of every cluster member. Works without a leader.
         async fn list_members(
             &self,
@@ -4798,6 +4776,29 @@ pub mod queues_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Queues", "Set"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes some of a queue's settings atomically and keeps the others, creating the queue if necessary. In JSON, null
+        /// resets a setting and 0 is rejected.
+        pub async fn update(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::UpdateQueueRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Queues/Update",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Queues", "Update"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
         pub async fn pause(
             &mut self,
@@ -4911,6 +4912,28 @@ pub mod queues_client {
                 .insert(GrpcMethod::new("taskstore.v1.Queues", "SetGroup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes some limits of one group atomically and keeps the others. In JSON, null resets a limit and 0 is rejected.
+        pub async fn update_group(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::UpdateGroupRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Queues/UpdateGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Queues", "UpdateGroup"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Pauses one group, until it is resumed or for a time. Replaces an earlier pause.
         pub async fn pause_group(
             &mut self,
@@ -4981,8 +5004,7 @@ pub mod queues_client {
                 .insert(GrpcMethod::new("taskstore.v1.Queues", "DeleteNamespace"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature
-        /// level 7.
+        /// Lists the namespaces in which the caller may read something, with their use of memory and storage.
         pub async fn list_namespaces(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListNamespacesRequest>,
@@ -5034,6 +5056,12 @@ pub mod queues_server {
             &self,
             request: tonic::Request<crate::v1::SetQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
+        /// Changes some of a queue's settings atomically and keeps the others, creating the queue if necessary. In JSON, null
+        /// resets a setting and 0 is rejected.
+        async fn update(
+            &self,
+            request: tonic::Request<crate::v1::UpdateQueueRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
         /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
         async fn pause(
             &self,
@@ -5057,30 +5085,27 @@ pub mod queues_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListGroupsResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("list_groups is not implemented"))
-        }
+        >;
         /// Replaces the limits of one group, which override the queue's limits per group. A paused group stays paused.
         async fn set_group(
             &self,
             request: tonic::Request<crate::v1::SetGroupRequest>,
-        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status> {
-            Err(tonic::Status::unimplemented("set_group is not implemented"))
-        }
+        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status>;
+        /// Changes some limits of one group atomically and keeps the others. In JSON, null resets a limit and 0 is rejected.
+        async fn update_group(
+            &self,
+            request: tonic::Request<crate::v1::UpdateGroupRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status>;
         /// Pauses one group, until it is resumed or for a time. Replaces an earlier pause.
         async fn pause_group(
             &self,
             request: tonic::Request<crate::v1::PauseGroupRequest>,
-        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status> {
-            Err(tonic::Status::unimplemented("pause_group is not implemented"))
-        }
+        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status>;
         /// Resumes a paused group.
         async fn resume_group(
             &self,
             request: tonic::Request<crate::v1::ResumeGroupRequest>,
-        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status> {
-            Err(tonic::Status::unimplemented("resume_group is not implemented"))
-        }
+        ) -> std::result::Result<tonic::Response<crate::v1::Group>, tonic::Status>;
         /// Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and
         /// schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace.
         async fn delete_namespace(
@@ -5089,20 +5114,15 @@ pub mod queues_server {
         ) -> std::result::Result<
             tonic::Response<crate::v1::DeleteNamespaceResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("delete_namespace is not implemented"))
-        }
-        /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature
-        /// level 7.
+        >;
+        /// Lists the namespaces in which the caller may read something, with their use of memory and storage.
         async fn list_namespaces(
             &self,
             request: tonic::Request<crate::v1::ListNamespacesRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListNamespacesResponse>,
             tonic::Status,
-        > {
-            Err(tonic::Status::unimplemented("list_namespaces is not implemented"))
-        }
+        >;
     }
     /// Every call is idempotent.
     #[derive(Debug)]
@@ -5256,6 +5276,51 @@ pub mod queues_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Queues/Update" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateSvc<T: Queues>(pub Arc<T>);
+                    impl<
+                        T: Queues,
+                    > tonic::server::UnaryService<crate::v1::UpdateQueueRequest>
+                    for UpdateSvc<T> {
+                        type Response = crate::v1::Queue;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::UpdateQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Queues>::update(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5481,6 +5546,51 @@ pub mod queues_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetGroupSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Queues/UpdateGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateGroupSvc<T: Queues>(pub Arc<T>);
+                    impl<
+                        T: Queues,
+                    > tonic::server::UnaryService<crate::v1::UpdateGroupRequest>
+                    for UpdateGroupSvc<T> {
+                        type Response = crate::v1::Group;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::UpdateGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Queues>::update_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateGroupSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5853,6 +5963,50 @@ pub mod schedules_client {
                 .insert(GrpcMethod::new("taskstore.v1.Schedules", "Set"));
             self.inner.unary(req, path, codec).await
         }
+        /// Pauses a schedule. Ticks missed while it is paused are not caught up.
+        pub async fn pause(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::PauseScheduleRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Schedules/Pause",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Schedules", "Pause"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Resumes a paused schedule.
+        pub async fn resume(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ResumeScheduleRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Schedules/Resume",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Schedules", "Resume"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a schedule if it exists. Tasks that it has created remain.
         pub async fn delete(
             &mut self,
@@ -5953,6 +6107,16 @@ pub mod schedules_server {
         async fn set(
             &self,
             request: tonic::Request<crate::v1::SetScheduleRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status>;
+        /// Pauses a schedule. Ticks missed while it is paused are not caught up.
+        async fn pause(
+            &self,
+            request: tonic::Request<crate::v1::PauseScheduleRequest>,
+        ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status>;
+        /// Resumes a paused schedule.
+        async fn resume(
+            &self,
+            request: tonic::Request<crate::v1::ResumeScheduleRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status>;
         /// Deletes a schedule if it exists. Tasks that it has created remain.
         async fn delete(
@@ -6131,6 +6295,96 @@ pub mod schedules_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Schedules/Pause" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseSvc<T: Schedules>(pub Arc<T>);
+                    impl<
+                        T: Schedules,
+                    > tonic::server::UnaryService<crate::v1::PauseScheduleRequest>
+                    for PauseSvc<T> {
+                        type Response = crate::v1::Schedule;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::PauseScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Schedules>::pause(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Schedules/Resume" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeSvc<T: Schedules>(pub Arc<T>);
+                    impl<
+                        T: Schedules,
+                    > tonic::server::UnaryService<crate::v1::ResumeScheduleRequest>
+                    for ResumeSvc<T> {
+                        type Response = crate::v1::Schedule;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ResumeScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Schedules>::resume(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -2,7 +2,7 @@
 //! the operator right after that effect. Each run has its own namespace and process.
 
 use operator::actions::{
-    Action, CertificateAction, ObjectAction, PodAction, Singleton, VolumeAction,
+    Action, CertificateAction, MemberAction, ObjectAction, PodAction, Singleton, VolumeAction,
 };
 use operator::world::VersionedRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -376,6 +376,7 @@ fn writes(action: &Action) -> Vec<String> {
             return vec![
                 format!("create secrets/{key}"),
                 format!("create configmaps/{public}"),
+                format!("create secrets/{}", names::credentials_secret(CLUSTER)),
             ];
         }
         Action::Certificate(CertificateAction::EnsureClient) => {
@@ -416,6 +417,7 @@ fn writes(action: &Action) -> Vec<String> {
         Action::Pod(PodAction::Delete(VersionedRef { member, .. }, _)) => {
             format!("delete pods/{}", pod(member))
         }
+        Action::Member(MemberAction::SetAccess { .. }) => return Vec::new(),
         of_members => crate::world::text::describe(of_members),
     }]
 }

@@ -2,6 +2,7 @@
 //! named by SNI.
 
 use operator::actions::{Action, MemberAction};
+use operator::world::capacity::{Capacity, Usage};
 use operator::world::{Guard, Phase, Raft, Report};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -290,19 +291,34 @@ impl Admin for SimulatedMember {
         Ok(Response::new(v1::SetFencedResponse {}))
     }
 
-    /// These members are of a version without access rules, quotas or takeover.
     async fn set_access(
         &self,
         _: Request<v1::SetAccessRequest>,
     ) -> RpcResult<v1::SetAccessResponse> {
-        Err(Status::unimplemented("SetAccess"))
+        let action = MemberAction::SetAccess {
+            member: self.member,
+            rules: None,
+        };
+        // Each new operator sends the rules again, so this is not recorded as an effect.
+        match self.site.act(action.into()).await {
+            Ok(Ok(_)) => Ok(Response::new(v1::SetAccessResponse {})),
+            Ok(Err(Rejected(why))) => Err(Status::aborted(why)),
+            Err(error) => Err(Status::unavailable(format!("{error:#}"))),
+        }
+    }
+
+    async fn ship_log_at_stop(
+        &self,
+        _: Request<v1::ShipLogAtStopRequest>,
+    ) -> RpcResult<v1::ShipLogAtStopResponse> {
+        Ok(Response::new(v1::ShipLogAtStopResponse::default()))
     }
 
     async fn set_quotas(
         &self,
         _: Request<v1::SetQuotasRequest>,
     ) -> RpcResult<v1::SetQuotasResponse> {
-        Err(Status::unimplemented("SetQuotas"))
+        Err(without_tasks())
     }
 
     /// Every item is already as declared.
@@ -318,11 +334,11 @@ impl Admin for SimulatedMember {
         &self,
         _: Request<v1::SetTakeoverRequest>,
     ) -> RpcResult<v1::SetTakeoverResponse> {
-        Err(Status::unimplemented("SetTakeover"))
+        Err(without_tasks())
     }
 
     async fn promote(&self, _: Request<v1::PromoteRequest>) -> RpcResult<v1::PromoteResponse> {
-        Err(Status::unimplemented("Promote"))
+        Err(without_tasks())
     }
 
     async fn raise_feature_level(
@@ -358,7 +374,7 @@ impl Admin for SimulatedMember {
         &self,
         _: Request<v1::FindPredecessorsRequest>,
     ) -> RpcResult<v1::FindPredecessorsResponse> {
-        Err(without_tasks())
+        Ok(Response::new(v1::FindPredecessorsResponse::default()))
     }
 
     async fn ship_log(
@@ -425,6 +441,7 @@ fn status(report: &Report) -> v1::MemberStatus {
         damage: report.damage.clone(),
         initialized: report.initialized,
         raft: report.raft.as_ref().map(raft),
+        capacity: report.capacity.as_deref().map(capacity),
         disk_high_water: report.is_disk_high_water,
         disk_stalled: report.is_disk_stalled,
         sync_hung: report.is_sync_hung,
@@ -432,6 +449,20 @@ fn status(report: &Report) -> v1::MemberStatus {
         fenced: report.is_fenced,
         unknown_key: report.unknown_key.clone(),
         ..v1::MemberStatus::default()
+    }
+}
+
+fn capacity(capacity: &Capacity) -> v1::CapacityStatus {
+    let budget = |usage: Usage| v1::BudgetStatus {
+        budget_bytes: usage.budget_bytes,
+        member_id: usage.member.0,
+        used_bytes: usage.used_bytes,
+    };
+    v1::CapacityStatus {
+        memory: Some(budget(capacity.memory)),
+        storage: Some(budget(capacity.storage)),
+        history_bytes: capacity.history_bytes,
+        ..v1::CapacityStatus::default()
     }
 }
 

@@ -94,7 +94,10 @@ impl Site {
     pub fn report(&self, member: MemberId) -> Option<Report> {
         let world = self.world();
         let mut reports = world.raft.reports(&world.objects, &world.disks);
-        reports.remove(&member)?.report.map(|report| *report)
+        Some(Report {
+            capacity: world.capacity_report(member),
+            ..*reports.remove(&member)?.report?
+        })
     }
 
     pub fn is_shipping(&self) -> bool {

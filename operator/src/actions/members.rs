@@ -92,10 +92,12 @@ described_enum! {
         } => {
             let message = match rules {
                 Some(_) => "apply access rules",
-                None => "allow all clients, because spec.access is not set,",
+                None => "disable authorization",
             };
             ActionInfo::new("SetAccess", format!("{message} on {}", names.of(*member)),
-                "the spec was rechecked, and a store that rejects the rules keeps its previous ones").tracked_in_memory()
+                "the spec was rechecked, and a store that rejects the rules keeps its previous ones")
+                // Each new operator sends the rules to every store.
+                .log_only().tracked_in_memory()
         };
 
         /// Sends `spec.quotas`. An empty list removes all quotas.

@@ -1,16 +1,14 @@
-//! Converts `spec.access` to its protobuf form.
+//! Converts access rules to their protobuf form.
 
 use crds::TaskStoreCluster;
-use crds::access::{AccessCaller, AccessRule};
+use crds::access::{Access, AccessCaller, AccessRule};
 use taskstore_wire::v1;
 
 use crate::world::{Issuer, audiences, namespace};
 
-/// `None` disables authorization.
-pub fn message(cluster: &TaskStoreCluster, issuer: Option<&Issuer>) -> Option<v1::Access> {
-    let access = cluster.spec.access.as_ref()?;
+pub fn message(cluster: &TaskStoreCluster, access: &Access, issuer: Option<&Issuer>) -> v1::Access {
     let rules = access.rules.iter();
-    Some(v1::Access {
+    v1::Access {
         rules: rules.map(|known| rule(known, namespace(cluster))).collect(),
         audiences: audiences(cluster),
         issuer: issuer.map(|issuer| v1::Issuer {
@@ -26,7 +24,7 @@ pub fn message(cluster: &TaskStoreCluster, issuer: Option<&Issuer>) -> Option<v1
             username_claim: oidc.username_claim.unwrap_or_default(),
             groups_claim: oidc.groups_claim.unwrap_or_default(),
         }),
-    })
+    }
 }
 
 fn rule(rule: &AccessRule, own_namespace: &str) -> v1::AccessRule {
@@ -77,7 +75,7 @@ mod tests {
         let spec = serde_json::from_value(spec).unwrap();
         let mut cluster = TaskStoreCluster::new("demo", spec);
         cluster.metadata.namespace = Some("shop".into());
-        let sent = message(&cluster, None).unwrap();
+        let sent = message(&cluster, cluster.spec.access.as_ref().unwrap(), None);
         assert_eq!(sent.audiences, ["https://demo.shop.svc"]);
         let rule = &sent.rules[0];
         let callers = rule.to.iter();
@@ -91,7 +89,5 @@ mod tests {
         ];
         assert_eq!(callers, expected);
         assert_eq!((&*rule.may[0], &*rule.may[1]), ("Create", "Read"));
-        cluster.spec.access = None;
-        assert_eq!(message(&cluster, None), None);
     }
 }

@@ -65,8 +65,10 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             let days = policy.keep.days.and_then(|days| u64::try_from(days).ok());
             let request = v1::PruneBackupsRequest {
                 destination: Some(destination(policy)),
-                // The count is at least 1, because 0 would keep any number.
-                keep_count: u64::try_from(policy.keep.count).unwrap_or(1).max(1),
+                keep_count: policy
+                    .keep
+                    .max_count()
+                    .map_or(0, |count| count.unsigned_abs().into()),
                 keep_age_ms: days.map_or(0, |days| days * DAY_MS),
                 in_use: in_use.iter().cloned().collect(),
                 now_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or(0),
@@ -166,7 +168,7 @@ fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
     })
 }
 
-/// Returns all other running members. Any of them may still be shipping, if an earlier operator failed to stop it.
+/// Returns all other running members. Any of them may still be shipping, if an attempt to stop it failed.
 fn others(scope: &Scope<'_>, call: &Call) -> Vec<Target> {
     let pods = scope.observed.pods.values();
     let others = pods.filter(|pod| pod.runs() && pod.member != call.member);

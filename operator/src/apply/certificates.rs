@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt;
 use tracing::warn;
 
+use super::credentials;
 use super::scope::Scope;
 use super::writes::{create, replace};
 use crate::actions::CertificateAction;
@@ -128,6 +129,7 @@ async fn load(scope: &Scope<'_>, stored: &Secret, cas: Authorities) -> Result {
         write(scope, Some(stored), wanted).await?;
     }
     publish(scope, &cas).await?;
+    let default_secret = credentials::ensure(scope, cas.bundle_pem()).await?;
     // Reuse the operator's client certificate until it is due for renewal.
     let kept = scope.memory(|known| {
         let facts = known.credentials.authority.as_ref()?;
@@ -149,6 +151,7 @@ async fn load(scope: &Scope<'_>, stored: &Secret, cas: Authorities) -> Result {
             known.credentials = Credentials::default();
         }
         known.credentials.authority = Some(authority);
+        known.credentials.default_secret = default_secret;
         known.tls = Some(tls);
         known.authorities = Some(cas);
     });
@@ -202,7 +205,7 @@ async fn publish(scope: &Scope<'_>, cas: &Authorities) -> Result {
         return create(scope, "publish CA", &wanted).await;
     };
     let owner = scope.owner(&found)?;
-    // An earlier version of the operator made it without the annotation.
+    // A ConfigMap with the cluster's labels gets the annotation if it lacks one.
     let is_marked = secret::is_published_for(&found.metadata, &scope.key());
     let is_copy = !is_marked && found.annotations().contains_key(annotation::CA_OF);
     if owner == Owner::Nobody && (is_copy || !scope.is_labelled(&found.metadata)) {

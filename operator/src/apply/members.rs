@@ -21,7 +21,7 @@ use crate::actions::MemberAction;
 use crate::clients::calls::with_timeout;
 use crate::error::{Error, Result};
 use crate::world::capacity::{AppliedQuotas, Snapshot};
-use crate::world::{AppliedRules, Guard, Report, digest, identity};
+use crate::world::{AppliedRules, Guard, Report, digest, identity, level};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -121,8 +121,9 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
 /// An initialized store that rejects the rules keeps its previous ones, and a condition reports the error.
 async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>) -> Result {
     let issuer = scope.observed.issuer.issuer();
+    let access = level::access(scope.cluster, scope.observed);
     let request = v1::SetAccessRequest {
-        access: access::message(scope.cluster, issuer),
+        access: access.map(|it| access::message(scope.cluster, &it, issuer)),
     };
     let context = "apply access rules";
     let mut client = client(scope, member, context)?;
@@ -132,12 +133,6 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
         Ok(_) => None,
         Err(status) if status.code() == Code::InvalidArgument && identity.is_some() => {
             Some(status.message().to_owned())
-        }
-        Err(status) if status.code() == Code::Unimplemented => {
-            let why = "its image does not support access rules; set a newer one in spec.image";
-            return Err(call_error(scope.names().of(member), context)(
-                Status::unimplemented(why),
-            ));
         }
         Err(status) => return Err(call_error(scope.names().of(member), context)(status)),
     };

@@ -12,6 +12,7 @@ mod access;
 mod app_pods;
 mod backups;
 mod certificates;
+mod credentials;
 mod members;
 mod objects;
 mod pods;

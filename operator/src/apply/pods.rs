@@ -41,7 +41,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 restore,
                 placement: Placement::of(scope.cluster, scope.observed, *member),
             };
-            let image = pod::member_image(scope.cluster, *member, &scope.observed.default_image);
+            let image = pod::member_image(scope.cluster, scope.observed, *member, *start);
             let sized =
                 sizes::for_member(scope.cluster, *member, scope.observed.volume_of(*member));
             let pod = pod::build(&sized, &identity, image, *start, *is_voter);

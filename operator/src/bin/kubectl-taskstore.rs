@@ -1,5 +1,6 @@
 //! The `kubectl taskstore` plugin. kubectl finds this binary on the PATH by its name.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,14 +10,14 @@ use jiff::Timestamp;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use operator::clients::api_server;
-use operator::plugin::{Session, plan, report, restart, status, switchover};
+use operator::plugin::{Session, connect, plan, report, restart, status, switchover};
 
 #[derive(Parser)]
 #[command(
     name = "kubectl-taskstore",
     bin_name = "kubectl taskstore",
     version,
-    about = "Inspect and operate a TaskStoreCluster: status, reconcile plan, switchover, rolling restart and support bundle"
+    about = "Use, inspect and operate a TaskStoreCluster"
 )]
 struct Cli {
     #[command(flatten)]
@@ -41,6 +42,24 @@ struct Connection {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Run a command on this machine as a client of the store, such as `taskstore` or your worker.
+    ///
+    /// The command gets TASKSTORE_ENDPOINTS and TASKSTORE_TOKEN_FILE. Needs `get` on the cluster and on the Secret
+    /// CLUSTER-credentials, `list` on pods, and `get` and `create` on pods/portforward.
+    Run {
+        cluster: String,
+        #[arg(last = true, required = true)]
+        command: Vec<OsString>,
+    },
+    /// Serve the store's web UI on this machine, and print a link that signs you in.
+    ///
+    /// Needs the permissions of `run`.
+    Ui {
+        cluster: String,
+        /// Local port. Default: any free one.
+        #[arg(long, default_value_t = 0, hide_default_value = true)]
+        port: u16,
+    },
     /// Show members, conditions and the operation in progress.
     ///
     /// Needs `get` on the cluster. With the permissions of `switchover`, also shows replication lag.
@@ -83,10 +102,7 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     match run(Cli::parse()).await {
-        Ok(text) => {
-            print!("{text}");
-            ExitCode::SUCCESS
-        }
+        Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE
@@ -94,7 +110,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli) -> anyhow::Result<String> {
+async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     taskstore_wire::tls::install_crypto_provider();
     let config = config(&cli.connection).await?;
     let namespace = cli.connection.namespace;
@@ -102,7 +118,11 @@ async fn run(cli: Cli) -> anyhow::Result<String> {
     let config = api_server::without_unused_roots(config);
     let client = Client::try_from(api_server::with_timeouts(config))?;
     let open = async |cluster: &str| Session::open(client, &namespace, cluster).await;
-    match &cli.command {
+    let text = match &cli.command {
+        Command::Run { cluster, command } => {
+            return connect::run(&open(cluster).await?, command).await;
+        }
+        Command::Ui { cluster, port } => return connect::ui(&open(cluster).await?, *port).await,
         Command::Status { cluster } => status::run(&open(cluster).await?).await,
         Command::Plan { cluster } => plan::run(&open(cluster).await?).await,
         Command::Switchover { cluster, to } => {
@@ -123,7 +143,9 @@ async fn run(cli: Cli) -> anyhow::Result<String> {
             )
             .await
         }
-    }
+    };
+    print!("{}", text?);
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn config(connection: &Connection) -> anyhow::Result<Config> {

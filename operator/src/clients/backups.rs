@@ -109,11 +109,7 @@ impl PendingRequest {
         let slot: Slot<Found> = |known| &mut known.search;
         self.send(slot, move |mut client, _| async move {
             let response = with_timeout(LISTING_TIMEOUT, client.find_predecessors(request)).await;
-            let response = response.map_err(|status| match status.code() {
-                Code::Unimplemented => Status::unimplemented("spec.image is too old for this"),
-                _ => status,
-            })?;
-            let response = response.into_inner();
+            let response = response?.into_inner();
             let found = response.predecessors.into_iter().take(PREDECESSORS_MAX);
             Ok(Found {
                 predecessors: found.map(predecessor).collect(),
@@ -320,10 +316,8 @@ async fn set_stop_destination(
     let request = v1::ShipLogAtStopRequest { destination };
     let calls = members.iter().map(|member| async {
         let mut client = dial(member, tls.clone()).await?;
-        match with_timeout(DIAL_TIMEOUT, client.ship_log_at_stop(request.clone())).await {
-            Err(status) if status.code() != Code::Unimplemented => Err(status),
-            _ => Ok(()),
-        }
+        let response = with_timeout(DIAL_TIMEOUT, client.ship_log_at_stop(request.clone())).await;
+        response.map(drop)
     });
     join_all(calls).await.into_iter().collect()
 }

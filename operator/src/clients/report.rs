@@ -35,7 +35,6 @@ impl Report {
             member: MemberId(identity.member_id),
             volume_uid: identity.volume_uid,
             version: status.version.clone(),
-            supports_stop_before: status.supports_stop_before,
             initialized: status.initialized,
             damage: status.damage.clone(),
             raft: reported.map(|reported| raft(reported, status.feature_level_max)),
@@ -186,7 +185,7 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
             .filter_map(|it| Some((MemberId(it.member_id), catch_up(it)?)))
             .collect(),
         advancing: advancing.map(|it| MemberId(it.member_id)).collect(),
-        // Members of an earlier version report no term.
+        // An empty log has no position.
         position: (!leads_a_quorum && position.last.term > 0).then_some(position),
     }
 }
@@ -260,13 +259,7 @@ impl Shipping {
             && message.starting == self.is_starting;
         // The end of a gap is rounded up, because a restore to the second before would still end in the gap.
         let rounded_up = |ms: u64| timestamp(ms.saturating_add(999)).filter(|_| ms > 0);
-        // An earlier version reports only this one.
-        let newest = (message.gap_from_ms, message.gap_to_ms);
-        let gaps = message
-            .gaps
-            .iter()
-            .map(|it| (it.from_ms, it.to_ms))
-            .chain([newest]);
+        let gaps = message.gaps.iter();
         Self {
             to: self.to,
             to_index: self.to_index,
@@ -274,7 +267,7 @@ impl Shipping {
             problem: message.problem,
             since: if is_as_before { self.since } else { now },
             gaps: gaps
-                .filter_map(|(from, to)| timestamp(from).zip(rounded_up(to)))
+                .filter_map(|gap| timestamp(gap.from_ms).zip(rounded_up(gap.to_ms)))
                 .collect(),
             oldest_backup: rounded_up(message.oldest_backup_ms),
             behind: Duration::from_millis(message.behind_ms),

@@ -29,6 +29,7 @@ impl StandbyReport {
                 .log_id
                 .map(|v1::LogId { index, .. }| StandbyPosition { index, time }),
             blocker: blocker(standby.blocker()).map(|blocker| (blocker, problem)),
+            is_primary_open: standby.primary_open,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Selects the members to keep status streams to: the leader, which reports on its peers, and any member that it cannot
-//! report on. All members are watched during a CA rotation, with access rules and with storage autoscaling, because
-//! only a member itself knows its CA bundle, the tokens it has seen and its free disk space.
+//! report on. All members are watched during a CA rotation, with rules for ServiceAccounts and with storage
+//! autoscaling, because only a member itself knows its CA bundle, the tokens it has seen and its free disk space.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +11,7 @@ use crds::{MemberId, TaskStoreCluster};
 
 use crate::world::capacity::lowered_limit;
 use crate::world::sizes::Resource;
-use crate::world::{Observed, Pod, PodPhase, identity, job, recorded};
+use crate::world::{Observed, Pod, PodPhase, default_access, identity, job, recorded};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
@@ -30,7 +30,7 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
         leader.is_none_or(|leader| {
             observed.is_rotating()
                 // Only a member itself reports keys of tokens that it does not know.
-                || cluster.spec.access.is_some()
+                || default_access::names_service_account(cluster)
                 // Or that its disk is filling up.
                 || Resource::Storage.size(cluster).max.is_some()
                 || leader.id == pod.member

@@ -108,6 +108,25 @@ pub fn decide(resource: &TaskStoreNamespace, cluster: Option<&Cluster>) -> Decis
     }
 }
 
+/// What remains to do for a deleted resource. `None` if none of its schedules can run.
+pub fn decide_deleted(
+    resource: &TaskStoreNamespace,
+    cluster: Option<&Cluster>,
+) -> Option<Decision> {
+    let waiting = |reason, why| {
+        let (namespace, name) = cluster_of(resource);
+        let message =
+            format!("cannot pause the schedules while TaskStoreCluster {namespace}/{name} {why}");
+        Some(Decision::Report(State::Waiting(reason, message)))
+    };
+    match cluster.filter(|_| has_active_schedules(resource))?.store {
+        Store::Running(_, leader) => Some(Decision::Send(Goal::Pause, leader)),
+        Store::Closed(Reason::Sealed | Reason::Standby, _) => None,
+        Store::Closed(reason, why) => waiting(reason, why),
+        Store::Starting => waiting(Reason::NotInitialized, "is starting"),
+    }
+}
+
 pub fn not_granted(resource: &TaskStoreNamespace) -> State {
     let (name, own) = (
         resource.name_any(),

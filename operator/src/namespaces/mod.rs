@@ -14,6 +14,7 @@
 mod ca;
 mod clusters;
 mod decide;
+mod finalizer;
 mod inventory;
 mod reconcile;
 mod results;

@@ -14,7 +14,8 @@ use tonic::Code;
 
 use super::ca::{self, Secrets};
 use super::clusters::Clusters;
-use super::decide::{Decision, cluster_of, decide, not_granted};
+use super::decide::{Cluster, Decision, cluster_of, decide, decide_deleted, not_granted};
+use super::finalizer;
 use super::inventory::{self, Goal};
 use super::results::Results;
 use super::status::{State, report};
@@ -41,7 +42,8 @@ pub struct Shared {
 
 pub async fn reconcile(resource: Arc<TaskStoreNamespace>, shared: Arc<Shared>) -> Result<Requeue> {
     let (ctx, key) = (&*shared.ctx, cluster_of(&resource));
-    if !ctx.leads() || resource.metadata.deletion_timestamp.is_some() {
+    let is_deleted = resource.metadata.deletion_timestamp.is_some();
+    if !ctx.leads() || is_deleted && !finalizer::is_set(&resource) {
         return Ok(Requeue::await_change());
     }
     if !shared.clusters.is_synced(&key) {
@@ -53,6 +55,11 @@ pub async fn reconcile(resource: Arc<TaskStoreNamespace>, shared: Arc<Shared>) -
         status: resource.status.clone().unwrap_or_default(),
         resource: Arc::unwrap_or_clone(resource),
     };
+    if is_deleted {
+        return pass.finalize(cluster.as_deref()).await;
+    }
+    let is_needed = finalizer::is_needed(&pass.resource);
+    finalizer::set(&ctx.client, &mut pass.resource, is_needed).await?;
     let mut ca_problem = None;
     let owned = cluster.as_ref().filter(|it| it.is_owned_by(&pass.resource));
     if let Some(ca) = owned.and_then(|it| it.ca.as_ref()) {
@@ -107,6 +114,22 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
+    async fn finalize(mut self, cluster: Option<&Cluster>) -> Result<Requeue> {
+        let state = match decide_deleted(&self.resource, cluster) {
+            None => State::Applied,
+            Some(Decision::Report(state)) => state,
+            Some(Decision::Send(goal, leader)) => self.pursue(&goal, leader).await?,
+        };
+        if let State::Applied | State::Suspended(..) = state {
+            finalizer::set(&self.ctx.client, &mut self.resource, false).await?;
+            return Ok(Requeue::await_change());
+        }
+        let generation = self.resource.metadata.generation;
+        report(&mut self.status, state, None, generation, clock::now());
+        self.save().await?;
+        Ok(Requeue::requeue(RETRY))
+    }
+
     async fn pursue(&mut self, goal: &Goal, leader: Option<MemberId>) -> Result<State> {
         let items = inventory::items(&self.resource.spec, &self.status, goal);
         let mut results = match self.send(leader, &items, true).await {
@@ -159,10 +182,6 @@ impl Pass<'_> {
         };
         let sent = with_timeout(CALL_TIMEOUT, client.apply_namespace(request)).await;
         let results = sent.map_err(|status| match status.code() {
-            Code::Unimplemented => State::Waiting(
-                Reason::StoreTooOld,
-                format!("the image of {store} is too old for this resource"),
-            ),
             Code::FailedPrecondition => {
                 State::Suspended(Reason::ServedElsewhere, status.message().to_owned())
             }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use taskstore_wire::v1::declared_item::Desired;
 
-use super::decide::{Cluster, Decision, decide};
+use super::decide::{Cluster, Decision, decide, decide_deleted};
 use super::inventory::{self, Goal, begin, items};
 use super::status::{State, report};
 use crate::fixtures;
@@ -177,6 +177,42 @@ fn only_the_owner_of_a_running_store_namespace_applies() {
         };
         assert_eq!(decided, expected, "row {row}");
     }
+}
+
+#[test]
+fn a_deleted_resource_stays_only_while_its_schedules_could_run() {
+    let identity =
+        json!({"clusterId": "id", "incarnation": 1, "founders": [], "initialized": true});
+    let decided = |own_status: &Value, cluster_spec: Value, status: Value| {
+        let mut cluster = fixtures::cluster(cluster_spec);
+        cluster.status = serde_json::from_value(status).unwrap();
+        let mut resource = TaskStoreNamespace::new("billing", spec(json!({})));
+        resource.status = serde_json::from_value(own_status.clone()).unwrap();
+        assert_eq!(decide_deleted(&resource, None), None);
+        decide_deleted(&resource, Some(&Cluster::of(&cluster, None)))
+    };
+    let active = json!({"inventory": [{"kind": "Schedule", "name": "s"}]});
+    let running = json!({"identity": identity});
+    assert_eq!(
+        decided(&active, json!({}), running.clone()),
+        Some(Decision::Send(Goal::Pause, None))
+    );
+    assert_eq!(
+        decided(&json!({}), json!({"hibernated": true}), running.clone()),
+        None
+    );
+    assert_eq!(
+        decided(
+            &active,
+            json!({}),
+            json!({"identity": identity, "successor": "other"})
+        ),
+        None
+    );
+    assert!(matches!(
+        decided(&active, json!({"hibernated": true}), running),
+        Some(Decision::Report(State::Waiting(Reason::Hibernated, _)))
+    ));
 }
 
 fn ready(status: &Status) -> (&str, &str) {

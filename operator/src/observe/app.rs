@@ -83,6 +83,7 @@ pub fn app(
     let mut app = App {
         images: images.unwrap_or_default(),
         audience: token_audience(spec).cloned(),
+        account: spec.service_account_name.clone(),
         ..App::default()
     };
     for container in sidecars.chain(&spec.containers) {

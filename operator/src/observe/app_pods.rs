@@ -54,6 +54,7 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
     let written = written.and_then(|it| it.parse().ok()).min(meta.generation);
     let is_seen = status.observed_generation >= written;
     let template = spec.template.metadata.unwrap_or_default();
+    let pod = spec.template.spec.as_ref();
     let of_template = |key| annotation_of(&template, key);
     let pods = AppPodCounts {
         replicas: status.replicas.unwrap_or(0),
@@ -70,12 +71,8 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
             .unwrap_or_default()
             .to_owned(),
         restarted_at: of_template(annotation::RESTARTED_AT).and_then(|it| it.parse().ok()),
-        audience: spec
-            .template
-            .spec
-            .as_ref()
-            .and_then(sidecar::token_audience)
-            .cloned(),
+        audience: pod.and_then(sidecar::token_audience).cloned(),
+        account: pod.and_then(|it| it.service_account_name.clone()),
         adds_token: annotation_of(meta, annotation::ADDS_TOKEN) == Some(label::TRUE),
         is_updating: !is_seen || status.updated_replicas.unwrap_or(0) < pods.replicas,
         is_overdue: is_seen && progress == Some("ProgressDeadlineExceeded"),

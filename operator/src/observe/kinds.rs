@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::resize;
+use crate::resources::client_access;
 use crate::resources::label_of;
 
 /// An object that belongs to a cluster. Changing it triggers a reconcile of that cluster.
@@ -56,6 +57,7 @@ impl ClusterObject for Pod {
             name: container.name,
             image: container.image,
             args: container.args,
+            env: container.env.map(client_access::own_variables),
             restart_policy: container.restart_policy,
             resources: container.resources.map(only_memory),
             ..Container::default()
@@ -69,6 +71,7 @@ impl ClusterObject for Pod {
         self.spec = Some(PodSpec {
             containers: all(spec.containers),
             init_containers: spec.init_containers.map(all),
+            service_account_name: spec.service_account_name,
             node_name: spec.node_name,
             node_selector: spec.node_selector,
             affinity: spec.affinity.map(|all| Affinity {
@@ -120,6 +123,7 @@ impl ClusterObject for Deployment {
         if let Some(pod) = pod {
             let volumes = pod.volumes.take().into_iter().flatten();
             *pod = PodSpec {
+                service_account_name: pod.service_account_name.take(),
                 volumes: Some(volumes.filter(|it| it.name == CA_VOLUME).collect()),
                 ..PodSpec::default()
             };

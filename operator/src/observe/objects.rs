@@ -209,6 +209,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         problem: problem_of(&status, MEMBER_CONTAINER),
         crashes: known.map(crashes).unwrap_or_default(),
         app: app(spec, &status, annotation_value),
+        access: resources::client_access::read(container),
         backup_access: BackupAccess::of_pod(meta, spec),
         memory_limit,
         memory_request,

@@ -3,6 +3,7 @@
 use crds::TaskStoreCluster;
 use crds::job::Job;
 use k8s_openapi::api::core::v1::Secret;
+use limits::TOKEN_CHARS_MIN;
 use taskstore_wire::tls::{ConnectError, client_config};
 
 use crate::certificates::{self, CertificateError, PairError};
@@ -10,9 +11,6 @@ use crate::clients::objects::Namespace;
 use crate::clock;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
 use crate::world::{Credentials, SecretState, job, rfc3339};
-
-/// Members reject shorter tokens.
-const TOKEN_CHARS_MIN: usize = 32;
 
 #[derive(Debug, thiserror::Error)]
 enum InvalidSecret {

@@ -13,7 +13,9 @@ use super::reports::AppPodsState;
 use super::waiting::Waiting;
 use crate::actions::AppPodsAction;
 use crate::resources::app_pods;
-use crate::world::{AppPods, Deployment, Lifecycle, Owner, Pod, audiences};
+use crate::world::{
+    AppPods, Deployment, Lifecycle, Owner, Pod, audiences, default_access, needed_audience,
+};
 
 /// No watch reports a granted permission, a changed policy or the deletion of a foreign Deployment.
 pub const RETRY_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
@@ -59,11 +61,12 @@ fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
     let restarted_at = draft.cluster.spec.restarted_at.as_ref().map(|it| it.0);
     let is_outdated = found.template_hash != app_pods::hash(draft.cluster)
         || restarted_at > found.restarted_at
-        || audiences
-            .first()
-            .is_some_and(|it| found.audience.as_ref() != Some(it));
+        || needed_audience(draft.cluster).is_some_and(|it| found.audience != Some(it));
     if is_outdated && are_members_current(draft) {
-        let adds_token = found.lacks_token(&audiences);
+        // The default rules must grant the previous ServiceAccount until its last pod is gone.
+        let changes_account = default_access::grants_app_containers(draft.cluster)
+            && found.account != Some(default_access::service_account(draft.cluster));
+        let adds_token = found.lacks_token(&audiences) || changes_account;
         draft.act(AppPodsAction::Update {
             adds_token,
             version,

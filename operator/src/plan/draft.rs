@@ -34,7 +34,7 @@ pub struct Plan {
     /// `None` without `spec.backup`, or if the backup phase was skipped.
     pub backup_ready: Option<BackupReadiness>,
     pub rotation: Option<RotationProgress>,
-    /// `None` leaves the AccessReady condition unchanged.
+    /// `None` leaves the AccessReady or DefaultAccessReady condition unchanged.
     pub access_state: Option<AccessState>,
     /// `None` leaves the QuotasReady condition unchanged.
     pub quota_state: Option<QuotaState>,

@@ -55,7 +55,7 @@ impl MemberHealth {
     }
 }
 
-/// Why the store cannot commit. Members of earlier versions report neither cause.
+/// Why the store cannot commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitStall {
     HungDisks,

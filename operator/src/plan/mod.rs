@@ -38,7 +38,7 @@ use init::{bootstrap, founders, identity};
 use jiff::Timestamp;
 use maintenance::{
     access, ca_rotation, endpoints, expansion, feature_level, fence, healing, hibernation,
-    leader_transfer, objects, quotas, resize, retirement,
+    leader_transfer, objects, quotas, resize, retirement, still_open,
 };
 use restore::in_place;
 
@@ -69,6 +69,7 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
             identity::plan(&mut draft);
         }
     }
+    still_open::plan(&mut draft);
     catch_up::plan(&mut draft);
     hung_disks::plan(&mut draft);
     // Last, because `reconcile` applies these actions apart from the others.

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crds::access::DefaultAccess;
 use crds::env::EnvVar;
 use crds::{MemberId, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::resources::{pod as rendered, revisions, sidecar};
+use crate::resources::spec_hash::{self, RENDERER_REVISION};
+use crate::resources::{pod as rendered, sidecar};
 use crate::world::sizes::{self, Memory, Resource, Size};
 use crate::world::{
-    App, Lifecycle, Observed, Owner, Pod, PodPhase, Resize, StartMode, audiences, recorded,
+    App, Lifecycle, Observed, Owner, Pod, PodPhase, Resize, StartMode, default_access,
+    needed_audience, recorded,
 };
 
 /// How long a resize may wait for room on its node.
@@ -28,7 +31,7 @@ pub enum PodChange {
     Template,
 }
 
-/// The images and hashes that every pod should have, with a hash for each revision in use.
+/// The images and the hash that every pod should have.
 pub struct DesiredPod<'a> {
     named_image: Option<&'a String>,
     restarted_at: Option<Timestamp>,
@@ -39,7 +42,7 @@ pub struct DesiredPod<'a> {
     /// Audience of the token that app containers need. `None` without access rules.
     audience: Option<String>,
     old_nodes: &'a BTreeSet<String>,
-    hashes: BTreeMap<u32, String>,
+    hash: String,
     /// By pod name, the memory of pods that match the spec with another memory.
     other_memory: BTreeMap<&'a str, Memory>,
     memory: Size,
@@ -53,19 +56,11 @@ impl<'a> DesiredPod<'a> {
         let app = sidecar::App::of(cluster);
         let app_images = app.as_ref().map(sidecar::App::images).unwrap_or_default();
         let is_sidecar = |name: &&String| app.as_ref().is_some_and(|app| app.has_sidecar(name));
-        let pods = observed.pods.values();
-        let revisions: BTreeSet<u32> = pods.map(|pod| pod.renderer_revision).collect();
-        let sized = sizes::in_effect(cluster);
-        let hash = |revision| Some((revision, revisions::template_hash(&sized, revision)?));
-        let hashes: BTreeMap<u32, String> = revisions.into_iter().filter_map(hash).collect();
-        let other_memory = observed.pods.values().filter_map(|pod| {
-            let revision = pod.renderer_revision;
-            hashes
-                .get(&revision)
-                .filter(|hash| **hash != pod.template_hash)?;
-            // A pod of an earlier operator does not say, but autoscaling starts from the spec.
-            let memory = pod.hashed_memory.clone().or_else(|| Memory::of(cluster))?;
-            let hash = revisions::template_hash(&memory.applied_to(cluster), revision)?;
+        let hash = spec_hash::hash(&sizes::in_effect(cluster).spec);
+        let differing = observed.pods.values().filter(|pod| differs(pod, &hash));
+        let other_memory = differing.filter_map(|pod| {
+            let memory = pod.hashed_memory.clone()?;
+            let hash = spec_hash::hash(&memory.applied_to(cluster).spec);
             (hash == pod.template_hash).then_some((pod.name.as_str(), memory))
         });
         Self {
@@ -74,10 +69,10 @@ impl<'a> DesiredPod<'a> {
             image: rendered::image(cluster, &observed.default_image),
             sidecars: app_images.keys().filter(is_sidecar).cloned().collect(),
             app_images,
-            audience: audiences(cluster).into_iter().next(),
+            audience: needed_audience(cluster),
             old_nodes: &observed.old_nodes,
             other_memory: other_memory.collect(),
-            hashes,
+            hash,
             memory: Resource::Memory.size(cluster),
             cluster,
             observed,
@@ -107,15 +102,11 @@ impl<'a> DesiredPod<'a> {
         {
             return None;
         }
-        let hash = self.hashes.get(&pod.renderer_revision);
-        let is_rendered_otherwise =
-            hash.is_some_and(|hash| *hash != pod.template_hash) && !self.may_resize(pod);
-        // The token is not hashed, so that removing the rules restarts nothing.
+        let is_rendered_otherwise = differs(pod, &self.hash) && !self.may_resize(pod);
         let app = pod.app.as_ref();
-        let lacks_token =
-            self.audience.is_some() && app.is_some_and(|app| app.audience != self.audience);
-        // Neither is `restartedAt`: a GitOps tool may remove or revert it, which must not cause a second restart.
-        if is_rendered_otherwise || lacks_token || self.restarted_at > pod.restarted_at {
+        // `restartedAt` is not hashed: a GitOps tool may remove or revert it, which must not cause a second restart.
+        if is_rendered_otherwise || self.blocks_access(pod) || self.restarted_at > pod.restarted_at
+        {
             Some(PodChange::Template)
         } else if pod.named_image.as_ref() == self.named_image {
             // A pod keeps its image while `spec.image` is unset, so a new default restarts nothing.
@@ -123,9 +114,26 @@ impl<'a> DesiredPod<'a> {
                 .then_some(PodChange::App)
         } else if pod.image == self.image {
             Some(PodChange::Name)
+        } else if self.lacks_default_tokens(pod) {
+            // The upgrade closes a store that is still open, and a running pod cannot get a new mount.
+            Some(PodChange::Template)
         } else {
             Some(PodChange::Image)
         }
+    }
+
+    /// Whether the pod cannot admit the clients that the spec allows. This is not hashed, so that most changes of the
+    /// access restart nothing.
+    fn blocks_access(&self, pod: &Pod) -> bool {
+        let app = pod.app.as_ref();
+        (self.audience.is_some() && app.is_some_and(|app| app.audience != self.audience))
+            || (self.lacks_default_tokens(pod) && !default_access::is_still_open(self.cluster))
+            || (pod.access.requires_rules && !default_access::has_rules(self.cluster))
+    }
+
+    fn lacks_default_tokens(&self, pod: &Pod) -> bool {
+        default_access::wanted(self.cluster) == DefaultAccess::Namespace
+            && !pod.access.has_default_tokens
     }
 
     /// Whether the pod differs from the spec only in memory that it can get, or keep, without a restart.
@@ -168,7 +176,7 @@ impl<'a> DesiredPod<'a> {
         let is_kept = pod.start == StartMode::Serve
             && pod.lifecycle == Lifecycle::Present
             && pod.phase != PodPhase::Ended
-            && self.hashes.contains_key(&pod.renderer_revision)
+            && pod.renderer_revision == RENDERER_REVISION
             && self.diff(pod) != Some(PodChange::Template);
         (is_kept && !is_current).then_some(wanted)
     }
@@ -190,6 +198,10 @@ impl<'a> DesiredPod<'a> {
             Resize::Done | Resize::InProgress => None,
         }
     }
+}
+
+fn differs(pod: &Pod, hash: &str) -> bool {
+    pod.renderer_revision == RENDERER_REVISION && pod.template_hash != hash
 }
 
 /// Returns the members whose pod needs a restart to match the spec.

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::pod_diff::{DesiredPod, PodChange};
 use super::waiting::busy_since;
 use crate::world::sizes::{Memory, Resource, Size};
-use crate::world::{Observed, Pod, Rejected, Volume};
+use crate::world::{Observed, Pod, Rejected, Volume, level};
 
 const EXPANSION_MAX: SignedDuration = SignedDuration::from_mins(10);
 
@@ -17,6 +17,8 @@ pub struct Desired<'a> {
     pub storage: Size,
     pub class: Option<&'a str>,
     pub pod: DesiredPod<'a>,
+    /// The image that the store must stay on, if updated pods would get another.
+    pub pinned_image: Option<&'a str>,
     busy_since: Option<Timestamp>,
     observed: &'a Observed,
     now: Timestamp,
@@ -78,11 +80,13 @@ impl Remedies {
 
 impl<'a> Desired<'a> {
     pub fn of(cluster: &'a TaskStoreCluster, observed: &'a Observed, now: Timestamp) -> Self {
+        let pod = DesiredPod::of(cluster, observed, now);
         Self {
             memory: Resource::Memory.size(cluster),
             storage: Resource::Storage.size(cluster),
             class: cluster.spec.storage.class_name.as_deref(),
-            pod: DesiredPod::of(cluster, observed, now),
+            pinned_image: level::pinned_image(cluster, observed).filter(|it| *it != pod.image),
+            pod,
             busy_since: busy_since(cluster),
             observed,
             now,
@@ -93,7 +97,10 @@ impl<'a> Desired<'a> {
     pub fn remedies(&self, member: MemberId, volume: Option<&Volume>) -> Remedies {
         let (observed, class) = (self.observed, self.class);
         let pod = observed.present_pod(member);
-        let update = pod.and_then(|it| self.pod.change(it));
+        let mut update = pod.and_then(|it| self.pod.change(it));
+        if self.pinned_image.is_some() {
+            update.take_if(|it| matches!(it, PodChange::Image | PodChange::Template));
+        }
         let is_recreated = update == Some(PodChange::Template) || observed.is_unschedulable(member);
         // Admission may change the requested class, and would do that to every replacement too.
         let has_class = |it: &Volume| it.class.as_deref() == class || it.requested_class() == class;

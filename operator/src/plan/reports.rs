@@ -10,7 +10,7 @@ use taskstore_proto::level::Level;
 
 use crate::described_enum::described_enum;
 use crate::world::sizes::{Resource, describe};
-use crate::world::{Names, SecretState, rfc3339};
+use crate::world::{DefaultSecretProblem, Names, SecretState, rfc3339};
 
 pub type Condition = (State, Reason, String);
 
@@ -95,21 +95,20 @@ impl RotationProgress {
 }
 
 described_enum! {
-    /// Input for the AccessReady condition.
+    /// Input for the AccessReady or the DefaultAccessReady condition.
     #[derive(Clone, Debug, PartialEq, Eq)]
     AccessState, condition(names) -> (Reason, String) {
         Open => (Reason::RulesCount, "authorization is disabled".into());
 
-        Applied => (Reason::RulesCount, "the rules in spec.access are in effect".into());
+        Applied => (Reason::RulesCount, "the access rules are in effect".into());
 
-        TooEarly { level: Level, needed: Level } => (Reason::RulesTooEarly, format!(
-            "authorization is not enforced yet: access rules need feature level {needed}, and the store stays at \
-             {level} until every member runs a newer image",
+        TooEarly(level: Level) => (Reason::RulesTooEarly, format!(
+            "the access rules are not applied at feature level {level}; upgrade the store",
         ));
 
-        NeedsLevel { fields: &'static str, level: Level, needed: Level } => (Reason::RulesTooEarly, format!(
-            "spec.access is not applied yet: {fields} need feature level {needed}, and the store is at {level}; it \
-             keeps its previous rules, or stays open if it had none",
+        Reduced(level: Level) => (Reason::RulesTooEarly, format!(
+            "the access rules are in effect without the grants that feature level {level} lacks: oidc.extraAudiences, \
+             and below level 9 also oidc, Monitor and namespace patterns; finalize the upgrade (spec.featureLevel)",
         ));
 
         Rejected(message: String) => (Reason::RulesRefused, format!(
@@ -117,12 +116,15 @@ described_enum! {
         ));
 
         WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
-            "spec.access takes effect once the pods of {} are recreated with a token for their app containers",
+            "the change of access takes effect once the pods of {} are recreated",
             names.list(members),
         ));
 
         WaitForAppPods => (Reason::RulesWaitForPods,
-            "spec.access takes effect once the app pods are recreated with a token".into());
+            "the change of access takes effect once the app pods are recreated with a token".into());
+
+        DefaultSecret(name: String, problem: DefaultSecretProblem) =>
+            (Reason::SecretInvalid, format!("Secret {name} {problem}"));
 
         Tokens(name: String, state: SecretState) => match state {
             SecretState::Invalid(what) =>
@@ -147,9 +149,9 @@ described_enum! {
 
         Applied => Some(yes(Reason::QuotasApplied, "the quotas in spec.quotas are in effect"));
 
-        Pending { level: Level, needed: Level } => Some(no(Reason::QuotasPending, format!(
-            "spec.quotas is not in effect yet: quotas need feature level {needed}, and the store stays at {level} \
-             until every member runs a newer image and the upgrade is finalized (spec.featureLevel)",
+        Pending(level: Level) => Some(no(Reason::QuotasPending, format!(
+            "spec.quotas is not in effect yet: the store has no budgets at feature level {level}; finalize the \
+             upgrade (spec.featureLevel)",
         )));
 
         Rejected(message: String) => Some(no(Reason::QuotasRejected, format!(

@@ -1,4 +1,4 @@
-//! `whenRecreated: Restore`: has a member search the bucket before its store starts.
+//! `whenRecreated`: has a member search the bucket before its store starts.
 
 use crds::destination::Lineage;
 use crds::predecessor::Predecessor;
@@ -25,13 +25,14 @@ pub fn policy<'a>(draft: &Draft<'a>) -> Option<&'a BackupPolicy> {
         .spec
         .backup
         .as_ref()
-        .filter(|it| it.restores_when_recreated())
+        .filter(|it| it.searches_before_start())
 }
 
 /// Writes the record of a store that is about to serve, so that its loss is noticed even before its first backup.
 /// Returns true once that is done, or if the spec does not ask for it.
 pub fn record_store(draft: &mut Draft<'_>, founder: MemberId) -> bool {
-    let Some(policy) = policy(draft).filter(|_| !draft.is_initializing()) else {
+    let policy = policy(draft).filter(|it| it.restores_when_recreated());
+    let Some(policy) = policy.filter(|_| !draft.is_initializing()) else {
         return true;
     };
     let search = Search::new(

@@ -10,6 +10,7 @@ use crds::validate::REPLACEMENTS_PER_HOUR_MAX;
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 use settings::entry_name::EntryName;
+use taskstore_proto::level::Level;
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
@@ -116,11 +117,6 @@ described_enum! {
         StopInAnotherStore(entry: EntryName, found: Lineage) => stall(Reason::StopBeforeRejected, format!(
             "cannot stop before entry {entry}: the PVCs belong to cluster {}, incarnation {}; correct or remove \
              spec.recovery.stopBefore", found.cluster_id, found.incarnation,
-        ));
-
-        StopUnsupported(version: String) => stall(Reason::StopBeforeRejected, format!(
-            "the members' image (version {version}) does not support spec.recovery.stopBefore; set spec.image to a \
-             newer one",
         ));
 
         /// `what` is the member's own message.
@@ -275,6 +271,26 @@ described_enum! {
             "still to be updated, one at a time: {}", names.list(members),
         ));
 
+        Finalization => suspect(Reason::WaitingForMembers, format!(
+            "the store must reach feature level {served} before its image changes, which needs every member to \
+             be reachable",
+            served = Level::FIRST_SERVED,
+        ));
+
+        /// `image` is the one that the store runs.
+        LevelHeld { image: String } => stall(Reason::UpgradeBlocked, format!(
+            "the store must reach feature level {served} before its image changes, and spec.featureLevel holds \
+             it lower; set spec.featureLevel to {served}, which cannot be reverted, or set spec.image to \
+             {image}",
+            served = Level::FIRST_SERVED,
+        ));
+
+        NoRollingUpdate { image: String, available: Level } => stall(Reason::UpgradeBlocked, format!(
+            "the members support only feature level {available}, so no rolling update can change their image; take a \
+             backup, set spec.hibernated, wait until the pods are gone, set spec.image, and unset spec.hibernated, \
+             which cannot be reverted; or set spec.image to {image}",
+        ));
+
         /// `needed_mib` is `None` if no limit has a budget that fits the data.
         MemoryLimitTooLow { limit: String, data_mib: u64, needed_mib: Option<u64> } => {
             let raise = match needed_mib {
@@ -424,6 +440,11 @@ described_enum! {
             )),
         };
 
+        PredecessorFound(found: Vec<Predecessor>) => stall(Reason::PredecessorFound, format!(
+            "the bucket has data of a store with this name and namespace: {}; to recover it, set \
+             spec.backup.whenRecreated to Restore; to start empty, list it in spec.backup.ignorePredecessors",
+            predecessors(found),
+        ));
         Predecessors(found: Vec<Predecessor>) => stall(Reason::PredecessorAmbiguous, format!(
             "the bucket has several stores with this name and namespace: {}; list all but the one to recover in \
              spec.backup.ignorePredecessors", predecessors(found),

@@ -5,21 +5,24 @@
 //!     └─ lag ───▶ admin ──port-forward, mutual TLS──▶ members
 //!  plan ────────▶ snapshot ▶ the operator's own observe and plan
 //!  switchover ──▶ admin ▶ TransferLeader on the leader
+//!  run, ui ─────▶ tunnel ──port-forward, TLS──▶ the client port of a member
 //!  restart ─────▶ spec.restartedAt
 //!  report ──────▶ objects, events, logs, status and plan ▶ redact ▶ archive
 //! ```
 //!
 //! The members' admin port accepts only the operator, so `admin` issues an operator certificate in memory, using the
 //! key in the CA Secret. That needs permission to read the Secret, which gives full control over the members, and to
-//! port-forward. Only `switchover` and `restart` change anything.
+//! port-forward. Only `switchover` and `restart` change the cluster.
 
 pub mod admin;
+pub mod connect;
 pub mod plan;
 pub mod report;
 pub mod restart;
 pub mod snapshot;
 pub mod status;
 pub mod switchover;
+mod tunnel;
 
 use anyhow::{Context as _, Result};
 use crds::TaskStoreCluster;

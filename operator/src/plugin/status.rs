@@ -174,7 +174,7 @@ fn namespaces(Ownership { owned, splits }: &Ownership) -> String {
     format!("\nNamespaces: {owned}, except:\n{}", table(header, rows))
 }
 
-/// Returns how far a member is behind. A leader of an earlier version counts entries, rounded up to a power of two.
+/// Returns how far a member is behind.
 fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let Some((leader, raft)) = live else {
         return "?".to_owned();
@@ -193,7 +193,6 @@ fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> Stri
     match peer {
         None => "?".to_owned(),
         Some(peer) if peer.health() == v1::PeerHealth::Unreachable => "unreachable".to_owned(),
-        Some(peer) if peer.lag_entries > 0 => format!("≤{}", peer.lag_entries),
         Some(peer) if peer.health() == v1::PeerHealth::Lagging => "behind".to_owned(),
         Some(_) => "0".to_owned(),
     }

@@ -5,6 +5,7 @@
 
 pub mod app_pods;
 pub mod backup;
+pub mod client_access;
 pub mod disruption_budget;
 mod mounts;
 pub mod placement;
@@ -14,7 +15,6 @@ pub mod quota;
 pub mod rejected_field;
 pub mod restore;
 pub mod restore_test;
-pub mod revisions;
 pub mod secret;
 pub mod service;
 pub mod service_account;

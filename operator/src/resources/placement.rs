@@ -84,16 +84,16 @@ fn anti_affinity(spec: &mut PodSpec) -> &mut PodAntiAffinity {
 }
 
 /// Adds a required anti-affinity term.
-pub fn require(spec: &mut PodSpec, term: Value) {
+fn require(spec: &mut PodSpec, term: Value) {
     let known = &mut anti_affinity(spec).required_during_scheduling_ignored_during_execution;
     known.get_or_insert_default().push(manifest(term));
 }
 
-pub fn apart(key: &str, from: Value) -> Value {
+fn apart(key: &str, from: Value) -> Value {
     json!({"topologyKey": key, "labelSelector": from})
 }
 
-pub fn spread(key: &str, when: &str, over: Value) -> TopologySpreadConstraint {
+fn spread(key: &str, when: &str, over: Value) -> TopologySpreadConstraint {
     manifest(json!({
         "maxSkew": 1,
         "topologyKey": key,
@@ -104,7 +104,7 @@ pub fn spread(key: &str, when: &str, over: Value) -> TopologySpreadConstraint {
     }))
 }
 
-pub fn all_members(cluster: &TaskStoreCluster) -> Value {
+fn all_members(cluster: &TaskStoreCluster) -> Value {
     json!({"matchLabels": member_selector(cluster)})
 }
 

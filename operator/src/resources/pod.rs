@@ -3,36 +3,34 @@
 //! `template` has the parts that all members share. In sidecar mode, `sidecar` adds the app containers.
 //!
 //! Changing the rendering restarts nothing: pods pick it up when the user next changes a hashed field (`spec_hash`).
-//! Pods of revision 1 carry a hash of the rendered result, so `revisions` must undo the change for them.
 
 use std::collections::BTreeMap;
 
 use crds::cluster::UserIds;
 use crds::job::Job;
-use crds::names::{
-    self, CLIENTS_CA_VOLUME, DATA_VOLUME, MEMBER_CONTAINER, TLS_VOLUME, TOKENS_VOLUME, annotation,
-    label,
-};
+use crds::names::{self, DATA_VOLUME, MEMBER_CONTAINER, TLS_VOLUME, annotation, label};
 use crds::{MemberId, TaskStoreCluster, quantity};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
+use taskstore_proto::level::Level;
 
 use super::mounts::{entries, from_pvc, mount, projected};
 use super::placement::{self, Placement};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
-use super::{add_metadata, manifest, member_labels, metadata, restore, sidecar, string_map};
+use super::{
+    add_metadata, client_access, manifest, member_labels, metadata, restore, sidecar, string_map,
+};
 use crate::world::sizes::Memory;
 use crate::world::{
-    BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace, recorded,
+    BackupAccess, Observed, RestoreRequest, StartMode, cluster_name, default_access, job, level,
+    namespace, recorded,
 };
 
 const DATA_DIR: &str = "/data";
 const TLS_DIR: &str = "/tls";
-const CLIENTS_CA_DIR: &str = "/clients-ca";
-const TOKENS_DIR: &str = "/tokens";
 
 #[derive(Clone, Debug)]
 pub struct Identity<'a> {
@@ -78,8 +76,8 @@ pub fn build(
         labels.extend(access.labels());
     }
     let mut annotations = hash_annotations(cluster);
-    if let Some(named) = &cluster.spec.image {
-        annotations.insert(annotation::IMAGE.into(), named.clone());
+    if cluster.spec.image.as_deref() == Some(image) {
+        annotations.insert(annotation::IMAGE.into(), image.to_owned());
     }
     if let Some(requested) = &cluster.spec.restarted_at {
         annotations.insert(annotation::RESTARTED_AT.into(), requested.0.to_string());
@@ -136,9 +134,16 @@ pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
 /// Without `spec.image`, a member's pod returns with the image in status, so that evictions do not upgrade a store.
 pub fn member_image<'a>(
     cluster: &'a TaskStoreCluster,
+    observed: &'a Observed,
     member: MemberId,
-    default: &'a str,
+    start: StartMode,
 ) -> &'a str {
+    if let Some(pinned) = level::pinned_image(cluster, observed)
+        && start == StartMode::Serve
+    {
+        return pinned;
+    }
+    let default = &observed.default_image;
     let known = recorded(cluster).members.iter().find(|it| it.id == member);
     image(
         cluster,
@@ -159,7 +164,8 @@ fn spec(
 ) -> PodSpec {
     let mut standalone = standalone(cluster, identity, image, start);
     if let Some(level) = cluster.spec.feature_level {
-        // Only a new store reads it. Older images would reject a flag.
+        // Only a new store reads it, and none starts below the lowest served level.
+        let level = Level(level).max(Level::FIRST_SERVED);
         let variable = json!({"name": "TASKSTORE_FEATURE_LEVEL", "value": level.to_string()});
         let variables = standalone.containers[0].env.get_or_insert_default();
         variables.push(manifest(variable));
@@ -174,7 +180,7 @@ fn spec(
 }
 
 /// Renders a member without app containers and placement rules.
-pub(super) fn standalone(
+fn standalone(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
     image: &str,
@@ -188,16 +194,7 @@ pub(super) fn standalone(
     }
     mount(&mut spec, from_pvc(DATA_VOLUME, identity.volume), DATA_DIR);
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
-    if let Some(secret) = &cluster.spec.tls.client_ca_secret_name {
-        let bundle = entries(secret, &[(CA_CERTIFICATE, CA_CERTIFICATE)]);
-        let volume = projected(CLIENTS_CA_VOLUME, &[bundle]);
-        mount(&mut spec, volume, CLIENTS_CA_DIR);
-    }
-    if let Some(secret) = tokens_secret(cluster) {
-        // Optional, so that the member starts without it.
-        let tokens = json!({"name": secret, "optional": true});
-        mount(&mut spec, projected(TOKENS_VOLUME, &[tokens]), TOKENS_DIR);
-    }
+    client_access::add(cluster, &mut spec);
     if let Some(access) = access(cluster, identity, start) {
         access.mount(&mut spec);
     }
@@ -214,7 +211,7 @@ fn access(
     let restored = identity.restore.map(|request| &request.source.destination);
     let policy = cluster.spec.backup.as_ref();
     let own = policy.filter(|policy| match start {
-        StartMode::Inspect => policy.restores_when_recreated(),
+        StartMode::Inspect => policy.searches_before_start(),
         _ => start == StartMode::Serve,
     });
     let destination = restored.or(own.map(|policy| &policy.destination))?;
@@ -240,13 +237,6 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
         format!("--volume-uid={}", identity.volume_uid),
         format!("--name={host}"),
     ];
-    if cluster.spec.tls.client_ca_secret_name.is_some() {
-        let file = format!("{CLIENTS_CA_DIR}/{CA_CERTIFICATE}");
-        arguments.push(format!("--clients-ca-file={file}"));
-    }
-    if tokens_secret(cluster).is_some() {
-        arguments.push(format!("--tokens-dir={TOKENS_DIR}"));
-    }
     if let Some(bytes) = quantity::units(&cluster.spec.storage.log_budget) {
         arguments.push(format!("--log-budget-bytes={bytes}"));
     }
@@ -273,7 +263,7 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
                 };
                 arguments.push(format!("--restore={request}"));
                 // The access rules are sent once there is a leader. Until then the store denies everything.
-                if cluster.spec.access.is_some() {
+                if default_access::has_rules(cluster) {
                     arguments.push("--restore-closed".to_owned());
                 }
             }
@@ -306,10 +296,6 @@ fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     let client = named.unwrap_or_else(|| names::client_secret(name));
     let own = entries(&names::member_secret(name, member), &own);
     projected(TLS_VOLUME, &[own, entries(&client, &pair)])
-}
-
-fn tokens_secret(cluster: &TaskStoreCluster) -> Option<&String> {
-    cluster.spec.access.as_ref()?.tokens_secret_name.as_ref()
 }
 
 #[cfg(test)]
@@ -360,26 +346,11 @@ mod tests {
             let cluster = fixtures::cluster(json!({"env": env, "template": template}));
             for start in [StartMode::Serve, StartMode::Restore] {
                 let spec = spec(&cluster, &Identity::PLACEHOLDER, "", start);
-                assert_eq!(json!(member_container(&spec).unwrap().env), env);
+                let variables = member_container(&spec).unwrap().env.as_ref().unwrap();
+                assert_eq!(json!(variables[..2]), env);
                 assert_eq!(json!(spec).to_string().matches("NO_PROXY").count(), 1);
             }
         }
-        let plain = pod(json!({})).spec.unwrap();
-        assert_eq!(member_container(&plain).unwrap().env, None);
-    }
-
-    #[test]
-    fn the_tokens_secret_is_optional() {
-        let access = json!({"access": {"tokensSecretName": "tokens"}});
-        let spec = pod(access).spec.unwrap();
-        let mut volumes = spec.volumes.iter().flatten();
-        let tokens = volumes.find(|volume| volume.name == TOKENS_VOLUME);
-        let sources = tokens.and_then(|volume| volume.projected.as_ref()?.sources.as_ref());
-        let secret = sources.unwrap()[0].secret.as_ref().unwrap();
-        assert_eq!((&*secret.name, secret.optional), ("tokens", Some(true)));
-        let member = member_container(&spec).unwrap();
-        let mut arguments = member.args.iter().flatten();
-        assert!(arguments.any(|argument| argument == "--tokens-dir=/tokens"));
     }
 
     #[test]

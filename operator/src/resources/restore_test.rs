@@ -41,8 +41,8 @@ pub fn build(
     add_metadata(&mut metadata, &cluster.spec.pod_metadata);
     let argument = restore::argument(from, lineage, None, &RestoreUpto::default());
     let arguments = vec![
-        "drill".to_owned(),
-        format!("--order={argument}"),
+        "test-restore".to_owned(),
+        format!("--request={argument}"),
         format!("--scratch-dir={SCRATCH_DIR}"),
         format!("--report={REPORT}"),
     ];
@@ -104,8 +104,8 @@ mod tests {
         assert_eq!(
             *args,
             [
-                "drill",
-                "--order={\"clusterId\":\"c\",\"credentials\":\"backup\",\"incarnation\":2,\"pathStyle\":false,\
+                "test-restore",
+                "--request={\"clusterId\":\"c\",\"credentials\":\"backup\",\"incarnation\":2,\"pathStyle\":false,\
                  \"url\":\"s3://bucket\"}",
                 "--scratch-dir=/scratch",
                 "--report=/dev/termination-log",

@@ -1,6 +1,6 @@
-//! Builds and reads the Secrets with certificates, and the ConfigMap with the CA that clients trust.
+//! Builds and reads the Secrets with certificates and credentials, and the ConfigMap with the CA that clients trust.
 
-use crds::names::{self, annotation, label};
+use crds::names::{self, CLIENT_PORT, annotation, label};
 use crds::{MemberId, TaskStoreCluster};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{annotation_of, metadata, owner_of_data, string_map};
 use crate::authorities::{Authorities, SecondCa};
 use crate::certificates::{self, CertPair};
-use crate::world::{Credentials, Key, cluster_name, key};
+use crate::world::{Credentials, Key, cluster_name, key, namespace};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
 const AUTHORITY: [&str; 2] = [CA_CERTIFICATE, "ca.key"];
@@ -23,6 +23,7 @@ pub const PEER_KEY: &str = "peer.key";
 pub const CLIENT_CERTIFICATE: &str = "tls.crt";
 pub const CLIENT_KEY: &str = "tls.key";
 pub const SPEC: &str = "spec.json";
+const ENDPOINTS: &str = "endpoints";
 
 /// Builds the CA Secret. It is retained together with the PVCs, so that a recreated cluster adopts both.
 pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authorities) -> Secret {
@@ -33,7 +34,7 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
         Some(SecondCa::Previous(certificate_pem)) => {
             [&signer[..], &[(PREVIOUS_CERTIFICATE, certificate_pem)]].concat()
         }
-        // Omit `ca.key`, so that an older operator does not mistake this for a CA that can sign.
+        // `authorities` recognizes this state by the missing `ca.key`.
         Some(SecondCa::Lost(certificates_pem)) => {
             let lost = [(CA_CERTIFICATE, certificates_pem.as_str())];
             [&lost[..], &of(NEXT, &known.signer)].concat()
@@ -132,12 +133,27 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     }
 }
 
+/// Builds the Secret that clients mount. It is retained like the CA, so that they keep their access if the cluster is
+/// recreated.
+pub fn credentials(
+    cluster: &TaskStoreCluster,
+    ca_pem: Option<&str>,
+    tokens: &[(&str, String)],
+) -> Secret {
+    let host = names::client_host(cluster_name(cluster), namespace(cluster));
+    let endpoints = format!("https://{host}:{CLIENT_PORT}");
+    let mut entries = vec![(ENDPOINTS, &*endpoints)];
+    entries.extend(ca_pem.map(|pem| (CA_CERTIFICATE, pem)));
+    entries.extend(tokens.iter().map(|(key, token)| (*key, &**token)));
+    let name = names::credentials_secret(cluster_name(cluster));
+    let mut secret = secret(cluster, name, "Opaque", &entries);
+    secret.metadata.owner_references = owner_of_data(cluster);
+    secret
+}
+
 pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
-    // An operator that predates `members` reads `replicas` as the number of voters.
-    let mut spec = cluster.spec.clone();
-    spec.replicas = spec.voters();
-    let spec = serde_json::to_string(&spec).expect("a spec is always valid JSON");
+    let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");
     secret(cluster, name, "Opaque", &[(SPEC, &spec)])
 }
 

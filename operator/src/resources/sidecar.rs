@@ -62,10 +62,6 @@ impl<'a> App<'a> {
         })
     }
 
-    pub fn account(self) -> Option<String> {
-        self.spec.service_account_name
-    }
-
     /// Returns the images that can change in place, by container. Regular init containers have already run, so changing
     /// their image needs a new pod.
     pub fn images(&self) -> BTreeMap<String, String> {

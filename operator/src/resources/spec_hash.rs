@@ -4,8 +4,7 @@
 //! are, and get the new rendering when the user next changes one of these fields.
 //!
 //! New spec fields are hashed automatically. A new field must not be serialized when it has its default, or an operator
-//! upgrade restarts all members; the golden hash test catches this. Raise `RENDERER_REVISION` only if the same fields
-//! must give a different hash, and keep the old form working in `revisions`.
+//! upgrade restarts all members; the golden hash test catches this.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,13 +13,14 @@ use serde_json::{Value, json};
 
 use crate::world::{BackupAccess, digest};
 
-/// Version of the hash algorithm. Each pod records it next to its hash.
+/// Version of the hash algorithm. Each pod records it next to its hash, and a hash of another version is not compared.
 pub const RENDERER_REVISION: u32 = 2;
 /// JSON pointers of the spec fields that need no new pod. Changing any other field recreates the pods.
 const WITHOUT_A_NEW_POD: &[&str] = &[
     "/access",
     "/autoscaling",
     "/backup",
+    "/defaultAccess",
     "/featureLevel",
     "/fenced",
     "/grants",
@@ -68,11 +68,11 @@ pub fn changed(before: &TaskStoreClusterSpec, spec: &TaskStoreClusterSpec) -> BT
     named.collect()
 }
 
-pub(super) fn hash(spec: &TaskStoreClusterSpec) -> String {
+pub fn hash(spec: &TaskStoreClusterSpec) -> String {
     digest(&inputs(spec))
 }
 
-pub(super) fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
+fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
     let mut fields = json!(spec);
     leave_out_images(&mut fields);
     fields.sort_all_objects();
@@ -182,7 +182,7 @@ mod tests {
             json!({"replicas": 5, "image": "taskstore:2", "storage": {"size": "20Gi", "logBudget": "1024Mi"}}),
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"]}], "revoked": "leaked"}}),
             json!({"access": {"oidc": {"issuer": "https://id.example.org", "audience": "a"}}}),
-            json!({"featureLevel": 6}),
+            json!({"featureLevel": 6, "defaultAccess": "Open"}),
             json!({"members": 3, "replicas": 10}),
             json!({"autoscaling": {"maxMemory": "8Gi", "maxStorage": "64Gi"}}),
             json!({"backup": {"destination": {"url": "s3://b"}, "whenRecreated": "Restore", "ignorePredecessors": ["a"]}}),

@@ -9,8 +9,8 @@ use crds::names::{self, ADMIN_PORT, CLIENT_PORT, HEALTH_PORT, MEMBER_CONTAINER, 
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
-use super::{manifest, sidecar};
-use crate::world::cluster_name;
+use super::manifest;
+use crate::world::{cluster_name, default_access};
 
 /// The conventional non-root user ID. Any ID but 0 would work.
 pub const RUN_AS: i64 = 65_532;
@@ -35,13 +35,10 @@ pub fn template(cluster: &TaskStoreCluster) -> PodSpec {
         json!({"key": format!("node.kubernetes.io/{state}"), "operator": "Exists", "effect": "NoExecute"})
     });
     let tolerations = lost.map(manifest).into_iter();
-    let of_template = sidecar::App::of(cluster).and_then(sidecar::App::account);
-    let account = of_template.or_else(|| spec.service_account_name.clone());
-    let account = account.unwrap_or_else(|| names::service_account(cluster_name(cluster)));
     let run_as = (spec.user_ids == UserIds::Fixed).then_some(RUN_AS);
     let own = manifest(json!({
         "subdomain": names::peer_service(cluster_name(cluster)),
-        "serviceAccountName": account,
+        "serviceAccountName": default_access::service_account(cluster),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "restartPolicy": "Always",

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, capacity, degraded, gaps, notices, outage, stalled, standby};
+use super::{access, backups, capacity, degraded, gaps, notices, outage, stalled, standby};
 use crate::error::Error;
-use crate::plan::reports::{AccessState, Condition, QuotaState, Scaling, no, unknown, yes};
+use crate::plan::reports::{Condition, QuotaState, Scaling, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
 use crate::world::sizes::Resource;
@@ -43,16 +43,7 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         remove(&mut status.conditions, ConditionType::BackupReady);
         remove(&mut status.conditions, ConditionType::BackupVerified);
     }
-    if cluster.spec.access.is_some() {
-        let access_state = plan.access_state.as_ref().map(|known| {
-            let (reason, message) = known.condition(view.names);
-            (State::from(*known == AccessState::Applied), reason, message)
-        });
-        optional.push((ConditionType::AccessReady, access_state));
-    }
-    if plan.access_state == Some(AccessState::Open) {
-        remove(&mut status.conditions, ConditionType::AccessReady);
-    }
+    optional.extend(access::update(view, status));
     let quotas = plan.quota_state.as_ref().and_then(QuotaState::condition);
     if plan.quota_state == Some(QuotaState::Unset) {
         remove(&mut status.conditions, ConditionType::QuotasReady);
@@ -193,7 +184,8 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
                 "the recovered store serves, but could not be recovered again before its first backup; see BackupReady",
             )
         }
-        true => yes(Reason::Serving, "serving reads and writes"),
+        true => access::pending(view, status)
+            .unwrap_or_else(|| yes(Reason::Serving, "serving reads and writes")),
         false => no(
             Reason::MembersNotReady,
             format!("{ready} of {voters} voter pods are Ready"),
@@ -218,12 +210,15 @@ fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
                 .app_pods
                 .deployment()
                 .and_then(|it| it.failure.as_ref());
-            failure.map_or(of_members, |it| {
+            let rejected = failure.map(|it| {
                 yes(
                     Reason::AppPodsRejected,
                     format!("cannot create app pods: {it}"),
                 )
-            })
+            });
+            rejected
+                .or_else(|| access::degraded(view))
+                .unwrap_or(of_members)
         }
         _ => of_members,
     }

@@ -3,6 +3,7 @@
 //! Status holds only values that rarely change, and a transition time changes only with its condition. So an
 //! unchanged cluster gives an unchanged status, and nothing is written.
 
+mod access;
 mod backups;
 mod capacity;
 mod conditions;
@@ -29,7 +30,7 @@ use jiff::Timestamp;
 use crate::error::Error;
 use crate::plan::Plan;
 use crate::plan::reports::{no, unknown};
-use crate::world::{Names, Observed, StartMode, cluster_name, recorded};
+use crate::world::{Names, Observed, StartMode, cluster_name, encryption, recorded};
 use view::View;
 
 pub use debounce::Debounce;
@@ -71,6 +72,7 @@ pub fn next(
         capacity: capacity::next(&view),
         volume_size: capacity::largest_volume(&view),
         backup: backups::next(cluster, observed, plan),
+        encryption_keys: encryption::keys(cluster, observed),
         divergence: divergence::next(progress, &observed.verdict, now),
         replay_crash: replay_crash.clone(),
         template: template(observed).or(old.template.clone()),

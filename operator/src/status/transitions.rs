@@ -32,8 +32,8 @@ fn normal(reason: &str, message: String) -> Transition {
 pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
     use ConditionType::{
-        BackupConflict, CapacityAvailable, Diverged, QuotasReady, ScalingLimited, TakeoverReady,
-        Unprotected, ZonesSkewed,
+        BackupConflict, CapacityAvailable, DefaultAccessReady, Diverged, QuotasReady,
+        ScalingLimited, TakeoverReady, Unprotected, ZonesSkewed,
     };
     let mut all = operations(old, new, names);
     all.extend(search(old, new));
@@ -51,6 +51,7 @@ pub fn between(old: &Status, new: &Status, names: Names<'_>) -> Vec<Transition> 
         TLSReady,
         Degraded,
         AccessReady,
+        DefaultAccessReady,
         QuotasReady,
         CapacityAvailable,
         ScalingLimited,

@@ -7,6 +7,7 @@ use crds::{MemberId, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 
 use super::cluster::{cluster_name, namespace};
+use super::default_access;
 use super::member::Member;
 
 const REFRESH_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
@@ -16,7 +17,7 @@ const FAST_REFRESH_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 /// Result of the last OIDC discovery of the ServiceAccount token issuer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum IssuerState {
-    /// No store has access rules, so discovery has not run.
+    /// No rule names a ServiceAccount, so discovery has not run.
     #[default]
     NotFetched,
     Known {
@@ -76,10 +77,16 @@ impl IssuerState {
 pub fn audiences(cluster: &TaskStoreCluster) -> Vec<String> {
     let host = || client_host(cluster_name(cluster), namespace(cluster));
     match &cluster.spec.access {
-        None => Vec::new(),
-        Some(access) if access.audiences.is_empty() => vec![format!("https://{}", host())],
-        Some(access) => access.audiences.clone(),
+        _ if !default_access::has_rules(cluster) => Vec::new(),
+        Some(access) if !access.audiences.is_empty() => access.audiences.clone(),
+        _ => vec![format!("https://{}", host())],
     }
+}
+
+/// Returns the audience for which running app containers must be recreated if they lack it.
+pub fn needed_audience(cluster: &TaskStoreCluster) -> Option<String> {
+    let first = audiences(cluster).into_iter().next();
+    first.filter(|_| !default_access::is_still_open(cluster))
 }
 
 /// Returns the IDs of signing keys that members have seen in tokens but do not know.

@@ -40,6 +40,8 @@ pub struct Deployment {
     pub restarted_at: Option<Timestamp>,
     /// Audience of the template's token, if it has one.
     pub audience: Option<String>,
+    /// The ServiceAccount that this token is for.
+    pub account: Option<String>,
     /// The last rolling update replaces pods without a valid token.
     pub adds_token: bool,
     /// Pods of an earlier template may exist.

@@ -135,7 +135,7 @@ pub struct DestinationCheck {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Found {
     pub predecessors: Vec<Predecessor>,
-    /// The member has written its store's record. Earlier versions write none, and search too slowly to do it often.
+    /// The member has written its store's record.
     pub is_recorded: bool,
 }
 

@@ -158,7 +158,7 @@ mod tests {
     fn the_verdict_follows_the_rounds() {
         let split = "10a 20b | 10a 20b | 10a 20x";
         let cases: [&[(&str, &str)]; 10] = [
-            // Only equal indexes are compared, as with earlier versions under load.
+            // Only equal indexes are compared.
             &[
                 ("10a | 11b | 12c", "unknown"),
                 ("20a | 21a | 22a", "unknown"),

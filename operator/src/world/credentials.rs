@@ -26,6 +26,8 @@ pub struct Credentials {
     pub clients_ca: Option<(String, SecretState)>,
     /// Name and state of the Secret with static tokens.
     pub tokens: Option<(String, SecretState)>,
+    /// Why the Secret with the default tokens cannot be used.
+    pub default_secret: Option<DefaultSecretProblem>,
     /// `None` if the Secrets have not been read since this process became leader.
     pub read: Option<SecretPoll>,
     /// The Secrets may have changed and must be read again.
@@ -38,6 +40,20 @@ impl Credentials {
         let mut named = self.client_secret.iter().chain(&self.clients_ca);
         named.find(|(_, it)| *it != SecretState::Valid).cloned()
     }
+
+    pub fn is_default_secret_foreign(&self) -> bool {
+        self.default_secret == Some(DefaultSecretProblem::Foreign)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DefaultSecretProblem {
+    #[error("belongs to something else, so it grants no access; rename it")]
+    Foreign,
+    #[error("cannot be written: {0}")]
+    Rejected(String),
+    #[error("has a {0} that is too short; remove that key to get a new one")]
+    ShortToken(&'static str),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

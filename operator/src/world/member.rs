@@ -55,8 +55,6 @@ pub struct Report {
     pub member: MemberId,
     pub volume_uid: String,
     pub version: String,
-    /// Earlier versions exit if they are told to stop before an entry.
-    pub supports_stop_before: bool,
     pub initialized: bool,
     /// Why the member cannot use its disk. Empty if it can.
     pub damage: String,
@@ -72,7 +70,6 @@ pub struct Report {
     pub capacity: Option<Box<Capacity>>,
     pub is_disk_high_water: bool,
     pub is_disk_stalled: bool,
-    /// Earlier versions set neither this nor `is_commit_stalled`.
     pub is_sync_hung: bool,
     /// The member leads, and has committed nothing for 30 s although entries wait.
     pub is_commit_stalled: bool,
@@ -136,7 +133,7 @@ pub struct Raft {
     pub peers: BTreeMap<MemberId, Health>,
     /// The peers that have been `Lagging` for less than ten seconds.
     pub briefly_lagging: Vec<MemberId>,
-    /// The other lagging peers. A leader of an earlier version reports none.
+    /// The other lagging peers.
     pub catching_up: BTreeMap<MemberId, CatchUp>,
     /// Those of them that have stored or applied something in the last 30 s, even on a stalled disk.
     pub advancing: Vec<MemberId>,

@@ -4,6 +4,7 @@
 //! right before it acts.
 
 mod access;
+pub mod access_rules;
 mod app_pods;
 pub mod backups;
 mod budget;
@@ -13,7 +14,10 @@ mod cluster;
 mod cluster_domain;
 pub mod comparison;
 mod credentials;
+pub mod default_access;
+pub mod encryption;
 mod format;
+pub mod level;
 mod member;
 mod object;
 mod pod;
@@ -30,7 +34,7 @@ use crds::job::{InPlaceTarget, Job};
 use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
-pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
+pub use access::{AppliedRules, Issuer, IssuerState, audiences, needed_audience, unknown_keys};
 pub use app_pods::{AppPods, Deployment, PublishedBy};
 pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
@@ -38,11 +42,11 @@ use capacity::{AppliedQuotas, Capacity, Snapshot};
 pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
 pub use cluster_domain::{ClusterDomain, InvalidDomain};
-pub use credentials::{Authority, Credentials, SecretState};
+pub use credentials::{Authority, Credentials, DefaultSecretProblem, SecretState};
 pub use format::{Names, digest, predecessors, rfc3339};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
-pub use pod::{App, BackupAccess, Crash, Pod, PodPhase, PodProblem, Resize, StartMode};
+pub use pod::{App, BackupAccess, Crash, Pod, PodAccess, PodPhase, PodProblem, Resize, StartMode};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;

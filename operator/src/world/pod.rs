@@ -74,13 +74,24 @@ pub struct Pod {
     pub crashes: Vec<Crash>,
     /// Set in sidecar mode.
     pub app: Option<App>,
+    pub access: PodAccess,
     pub backup_access: BackupAccess,
     /// Of the member's container, in bytes, as the pod's spec asks for it.
     pub memory_limit: Option<u64>,
     pub memory_request: Option<u64>,
-    /// The memory that `template_hash` was computed with. `None` without a limit, and from earlier operators.
+    /// The memory that `template_hash` was computed with. `None` without a limit.
     pub hashed_memory: Option<Memory>,
     pub resize: Resize,
+}
+
+/// How a member was set up to admit clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PodAccess {
+    pub has_default_tokens: bool,
+    /// It serves nobody while the store has no access rules.
+    pub requires_rules: bool,
+    /// Without access rules, it serves only clients with a certificate.
+    pub has_clients_ca: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,6 +163,8 @@ pub struct App {
     pub containers: BTreeMap<String, String>,
     /// Audience of the projected token that the containers authenticate with, if they have one.
     pub audience: Option<String>,
+    /// The ServiceAccount that this token is for.
+    pub account: Option<String>,
     /// Why some container is not yet Ready with its current image.
     pub problem: Option<String>,
 }

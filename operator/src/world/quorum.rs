@@ -68,13 +68,6 @@ impl<'a> Leader<'a> {
         progress.is_some_and(|it| it.percent.is_some())
     }
 
-    /// Whether the member lags under a leader of an earlier version, which reports no progress.
-    pub fn lags_without_progress(&self, member: MemberId) -> bool {
-        self.raft.peers.get(&member) == Some(&Health::Lagging)
-            && !self.raft.briefly_lagging.contains(&member)
-            && !self.raft.catching_up.contains_key(&member)
-    }
-
     /// A leader without a quorum is partitioned, and another member may have been elected.
     pub fn has_quorum(&self) -> bool {
         is_quorum(&self.raft.membership, |voter| self.is_alive(voter))

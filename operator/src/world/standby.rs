@@ -9,11 +9,12 @@ pub struct StandbyReport {
     pub is_elected: bool,
     /// The member forgets this when it restarts.
     pub requested: Promote,
-    /// How long a failover waits for the seal. 0 until it does, and from earlier versions.
+    /// How long a failover waits for the seal. 0 until it does.
     pub failover_wait_seconds: u64,
     /// `None` until a backup is loaded.
     pub applied: Option<StandbyPosition>,
     pub blocker: Option<(Blocker, String)>,
+    pub is_primary_open: bool,
 }
 
 /// Why a standby cannot follow, or could not be promoted now.

@@ -1,5 +1,6 @@
 //! Tests `spec.members`: the app pods follow `replicas` and the template, and the store never notices.
 
+use crds::access::DefaultAccess;
 use crds::cluster::VolumePolicy;
 use crds::{ConditionType, TaskStoreCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -243,11 +244,11 @@ fn only_the_app_pods_own_inputs_and_a_later_restart_replace_them() {
         ),
         (&|it| it.spec.restarted_at = Some(now.clone()), 1),
         (&|it| it.spec.restarted_at = None, 1),
-        (&|it| it.spec.access = Some(Default::default()), 2),
-        (&|it| it.spec.access = None, 2),
+        (&|it| it.spec.access = Some(Default::default()), 1),
+        (&|it| it.spec.access = None, 1),
         (
             &|it| it.spec.service_account_name = Some("mailer".into()),
-            3,
+            2,
         ),
     ];
     for (at, (change, expected)) in changes.into_iter().enumerate() {
@@ -261,10 +262,10 @@ fn only_the_app_pods_own_inputs_and_a_later_restart_replace_them() {
 #[test]
 fn the_first_access_rule_waits_until_every_app_pod_has_a_token() {
     let mut world = created(6);
-    world.edit(|it| it.spec.image = Some("ruled:1".into()));
+    world.edit(|it| it.spec.default_access = Some(DefaultAccess::Open));
     world.run();
     world.app.is_frozen = true;
-    world.edit(|it| it.spec.access = Some(Default::default()));
+    world.edit(|it| (it.spec.default_access, it.spec.access) = (None, Some(Default::default())));
     world.run();
     assert_eq!(writes(&world), 1);
     // Another version overtakes the one with the token.

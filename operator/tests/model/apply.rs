@@ -192,7 +192,8 @@ async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
     server.put(CLUSTER, json!(cluster));
     let scope = Scope::new(&ctx, &cluster, &observed);
     apply(&scope, &ENSURE_CA).await.unwrap();
-    assert_eq!(server.requests(&format!("POST {SECRETS}")).len(), 1);
+    // The CA and the credentials.
+    assert_eq!(server.requests(&format!("POST {SECRETS}")).len(), 2);
 }
 
 /// Returns the CAs that an operator knows, and the bundle in the Secret of m1.

@@ -25,7 +25,6 @@ pub fn enable(world: &mut World) {
     set_limit(world, "512Mi");
     let range = serde_json::from_value(json!({"maxMemory": "2Gi", "maxStorage": "40Gi"}));
     world.edit(|cluster| {
-        cluster.spec.image = Some("budgeted:1".into());
         cluster.spec.autoscaling = range.expect("a range");
     });
 }
@@ -450,18 +449,6 @@ fn removing_the_field_keeps_the_memory_that_the_data_needs() {
         test.world.edit(|cluster| cluster.spec.replicas = 5);
         test.run();
         test.assert_settled((512, 20));
-    });
-}
-
-#[test]
-fn pods_of_an_earlier_operator_grow_without_a_restart() {
-    twice(scaling::<3>, |test| {
-        test.edit_range(json!(null));
-        (1..=3).for_each(|number| test.world.pod_mut(m(number)).hashed_memory = None);
-        test.edit_range(json!({"maxMemory": "8Gi"}));
-        test.fill(100, 0);
-        test.assert_settled((1_024, 10));
-        assert_eq!(test.restarts(), 0);
     });
 }
 

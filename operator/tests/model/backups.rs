@@ -160,7 +160,7 @@ fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
 fn a_backup_that_completes_during_pruning_is_kept() {
     let mut world = backed_up();
     world.now += SignedDuration::from_millis(500);
-    world.back_up(|policy| policy.keep.count = 1);
+    world.back_up(|policy| policy.keep.count = Some(1));
     world.reconcile();
     let order = world.objects.backups.requests.prune.as_mut();
     let order = order.expect("it was given");
@@ -207,7 +207,7 @@ fn retention_spares_verified_and_possibly_needed_backups() {
             "a restore reads what it finds" => world.objects.backups.is_any_in_use = true,
             _ => {}
         }
-        world.back_up(|policy| policy.keep.count = 1);
+        world.back_up(|policy| policy.keep.count = Some(1));
         let mut prunes = actions(&world);
         prunes.retain(|action| action.starts_with("apply backup retention"));
         assert_eq!(prunes, expected, "{what}");
@@ -667,7 +667,7 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     assert_ne!(backup.shipper, Some(shipper));
     assert_eq!((words(&world), backup.gaps.len()), (reported, 1));
 
-    world.back_up(|policy| policy.keep.count = 1);
+    world.back_up(|policy| policy.keep.count = Some(1));
     for name in ["one", "two"] {
         world.tick(60);
         world.create_backup(name);

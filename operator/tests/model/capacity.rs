@@ -13,12 +13,9 @@ use serde_json::json;
 
 use ConditionType::{CapacityAvailable, Progressing, QuotasReady, Stalled};
 
-const IMAGE: &str = "budgeted:1";
-
 fn settled(limit: Option<&str>) -> World {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
-    world.edit(|cluster| cluster.spec.image = Some(IMAGE.into()));
     if let Some(limit) = limit {
         set_limit(&mut world, limit);
     }
@@ -103,7 +100,7 @@ fn quotas_are_applied_changed_and_removed_without_a_restart() {
 
 #[test]
 fn quotas_wait_for_the_feature_level() {
-    let mut world = World::settled_with(3);
+    let mut world = crate::low_levels::held_at(6);
     set_quotas(&mut world, &["*"]);
     assert!(world.run().is_empty());
     assert_condition(
@@ -114,7 +111,7 @@ fn quotas_wait_for_the_feature_level() {
     assert_condition(&world, CapacityAvailable, "absent");
     assert_eq!(status(&world).capacity, None);
 
-    world.edit(|cluster| cluster.spec.image = Some(IMAGE.into()));
+    world.edit(|cluster| cluster.spec.feature_level = Some(7));
     world.run();
     assert_eq!(world.contents.quotas, ["*"]);
     assert_condition(&world, QuotasReady, "True QuotasApplied");
@@ -201,7 +198,7 @@ fn an_overfull_store_can_be_updated_unless_its_limit_is_lowered() {
     set_limit(&mut world, "1Gi");
     world.run();
     assert_eq!(limits_mib(&world), [Some(1_024); 3]);
-    world.edit(|cluster| cluster.spec.image = Some("budgeted:2".into()));
+    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     world.run();
     assert_condition(&world, Progressing, "False Settled");
 }

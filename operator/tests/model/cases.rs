@@ -262,7 +262,10 @@ pub fn change_image(world: &mut World) {
 }
 
 fn change_version(world: &mut World) {
-    world.edit(|cluster| cluster.spec.image = Some("next:1".into()));
+    world.edit(|cluster| {
+        cluster.spec.image = Some("next:1".into());
+        cluster.spec.feature_level = Some(11);
+    });
 }
 
 /// The older version stops at the first member, which is not replaced.
@@ -410,7 +413,7 @@ fn keep_one_backup(world: &mut World) {
         world.tick(60);
     }
     world.objects.backups.in_use.insert("one".into());
-    world.back_up(|policy| policy.keep.count = 1);
+    world.back_up(|policy| policy.keep.count = Some(1));
     world.create_backup("three");
 }
 

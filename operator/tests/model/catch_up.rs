@@ -55,32 +55,6 @@ fn an_operation_is_overdue_only_once_its_member_stops_gaining() {
 }
 
 #[test]
-fn a_rolling_update_leaves_an_earlier_leader_under_which_a_member_stays_behind() {
-    for (reports_progress, leader) in [(true, m(1)), (false, m(2))] {
-        let mut world = World::settled_with(3);
-        world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
-        let is_restarted =
-            |world: &World| world.status().operation.is_some() && !world.serves(m(3));
-        assert!((0..100).any(|_| {
-            world.reconcile();
-            is_restarted(&world) || {
-                world.turn();
-                is_restarted(&world)
-            }
-        }));
-        world.raft.slow.insert(m(3));
-        world
-            .raft
-            .catching_up
-            .extend(reports_progress.then(|| (m(3), progress(CatchUpState::Progressing))));
-        after_minutes(&mut world, 1);
-        assert_eq!(world.raft.leader, Some(m(1)));
-        after_minutes(&mut world, 5);
-        assert_eq!(world.raft.leader, Some(leader));
-    }
-}
-
-#[test]
 fn a_restore_is_overdue_only_once_it_stops_reading() {
     let mut world = World::new();
     world.restore_response = Some(RestoreProgress::Reading { percent: 10 });

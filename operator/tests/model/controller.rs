@@ -7,7 +7,7 @@ use axum::http::Uri;
 use axum::response::IntoResponse;
 use serde_json::json;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{advance, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
@@ -94,4 +94,34 @@ async fn a_spec_change_does_not_wait_for_other_clusters() {
     // The other reconciles time out after 30 s.
     let first = timeout(Duration::from_secs(20), first).await;
     first.expect("the edited cluster is reconciled");
+}
+
+/// The clock moves only in this loop, so no pause between two triggers is longer than a millisecond.
+#[tokio::test(start_paused = true)]
+async fn a_cluster_is_reconciled_while_its_triggers_never_pause() {
+    let (server, world) = (Server::default(), World::settled_with(1));
+    server.put(CLUSTER, json!(world.cluster));
+    let known = server.clone();
+    let respond = async move |method, uri: Uri, body| {
+        if uri.query().is_some_and(|it| it.contains("watch=true")) {
+            std::future::pending::<()>().await;
+        }
+        known.respond(method, uri, body)
+    };
+    let context = context(axum::Router::new().fallback(respond)).await;
+    let (stop, (trigger, triggers)) = (CancellationToken::new(), mpsc::channel(1));
+    tokio::spawn(operator::controller::run(
+        context,
+        Vec::new(),
+        triggers,
+        stop,
+    ));
+    for _ in 0..20_000 {
+        if !server.requests("GET /api/v1/namespaces/shop/").is_empty() {
+            return;
+        }
+        trigger.send(("shop".into(), "demo".into())).await.unwrap();
+        advance(Duration::from_millis(1)).await;
+    }
+    panic!("the cluster was not reconciled within 20 s");
 }

@@ -14,7 +14,7 @@ use crate::world::{self, World};
 use crds::cluster::VolumePolicy;
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::resources::{pod, revisions, sidecar, spec_hash};
+use operator::resources::{pod, sidecar, spec_hash};
 use operator::world::{Lifecycle, PodPhase, VolumeState};
 
 /// Makes the random choices of a run, from its seed.
@@ -588,12 +588,10 @@ fn random_run(seed: u64) -> (usize, usize) {
         "seed {seed}: every voter is healthy: {words}"
     );
     let seen = world.look().expect("there is a cluster");
-    let revision = spec_hash::RENDERER_REVISION;
     for pod in seen.1.pods.values().filter(present) {
-        let hash = revisions::template_hash(&seen.0, revision);
         assert_eq!(
-            Some(&pod.template_hash),
-            hash.as_ref(),
+            pod.template_hash,
+            spec_hash::hash(&seen.0.spec),
             "seed {seed}: {words}"
         );
         assert!(!world.is_misplaced(pod.member), "seed {seed}: {words}");

@@ -13,6 +13,7 @@ use operator::first_reports::must_wait;
 use operator::observe::{Cache, Caches, observe};
 use operator::reconcile::reconcile;
 use operator::resources::{pod, secret};
+use operator::world::default_access::TOKENS;
 use operator::world::{Credentials, StartMode, key};
 use serde_json::json;
 
@@ -54,6 +55,12 @@ async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<
         let public = secret::ca_config_map(cluster, &held.bundle_pem());
         server.put(&format!("{CORE}/secrets/demo-ca"), json!(key));
         server.put(&format!("{CORE}/configmaps/demo-ca"), json!(public));
+        let tokens = TOKENS.map(|token| (token.key, "t".repeat(32)));
+        let credentials = secret::credentials(cluster, Some(&held.bundle_pem()), &tokens);
+        server.put(
+            &format!("{CORE}/secrets/demo-credentials"),
+            json!(credentials),
+        );
     }
     let pods = [1, 2, 3].map(|number| running(cluster, &id, m(number)));
     let caches = Caches {

@@ -114,7 +114,7 @@ fn a_restored_cluster_can_also_be_recreated_with_from_claims() {
     assert_recovers(&mut world, 3);
 }
 
-/// The backup tool restored the status, or an earlier operator rebuilt it from the new PVCs.
+/// The backup tool restored the status, or it was rebuilt from the new PVCs.
 #[test]
 fn restored_pods_with_a_status_are_not_restarted() {
     for is_rebuilt in [false, true] {

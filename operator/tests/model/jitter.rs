@@ -56,7 +56,6 @@ fn a_missed_run_does_not_wait_for_the_delayed_one() {
     assert_eq!(created_at(&mut world, run + delay(7_200)), ["251200"]);
 }
 
-/// No jitter is also how an older operator reads the spec.
 #[test]
 fn changing_the_jitter_neither_skips_nor_repeats_a_run() {
     let mut random = fastrand::Rng::with_seed(1);

@@ -1,14 +1,10 @@
-//! Tests scheduling: replacements find a node, older Kubernetes versions work, and an operator upgrade leaves pods
-//! alone.
+//! Tests scheduling: replacements find a node, and older Kubernetes versions work.
 
 use operator::actions::{Action, PodAction};
-use std::collections::BTreeSet;
 
 use crate::world::{World, m};
 use crds::cluster::{AccessMode, Spread, VolumePolicy};
 use crds::{ConditionType, MemberId};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::resources::{revisions, spec_hash};
 use operator::world::PodProblem;
 
 /// Returns a store with as many nodes as members, which must not share one.
@@ -141,34 +137,4 @@ fn status_explains_read_write_once_pod_on_old_nodes() {
         "{}",
         waits(&world)
     );
-}
-
-/// The pods are as after an upgrade from the first release.
-#[test]
-fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
-    let mut world = World::settled_with(3);
-    world.set_template("app:1", "work");
-    world.run();
-    let cluster = world.cluster.clone().expect("there is a cluster");
-    let hash = revisions::template_hash(&cluster, 1).expect("the first renderer is known");
-    for number in 1..=3 {
-        let pod = world.pod_mut(m(number));
-        (pod.renderer_revision, pod.template_hash) = (1, hash.clone());
-    }
-    let uids = |world: &World| -> BTreeSet<String> {
-        let pods = world.objects.pods.values();
-        pods.map(|pod| pod.uid.clone()).collect()
-    };
-    let before = uids(&world);
-    world.replace_operator();
-    world.run();
-    assert_eq!(uids(&world), before, "a new operator restarts nobody");
-    world.edit(|cluster| {
-        let cpu = ("cpu".to_owned(), Quantity("1".into()));
-        cluster.spec.resources.requests.extend([cpu]);
-    });
-    world.run();
-    assert!(uids(&world).is_disjoint(&before));
-    let mut pods = world.objects.pods.values();
-    assert!(pods.all(|pod| pod.renderer_revision == spec_hash::RENDERER_REVISION));
 }

@@ -49,7 +49,7 @@ fn status_shows_the_leader_and_replication_lag() {
         last_log_index: 90,
         committed_index: 88,
         peers: vec![
-            peer(2, v1::PeerHealth::CaughtUp, 8),
+            peer(2, v1::PeerHealth::Lagging, 0),
             peer(3, v1::PeerHealth::Unreachable, 64),
         ],
         ..v1::RaftStatus::default()
@@ -70,7 +70,7 @@ fn status_shows_the_leader_and_replication_lag() {
     );
     assert_eq!(
         (line("demo-1-1 "), line("demo-1-2 "), line("demo-1-3 ")),
-        ("0", "≤8", "unreachable"),
+        ("0", "behind", "unreachable"),
         "{output}"
     );
     assert!(

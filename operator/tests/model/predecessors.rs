@@ -150,7 +150,11 @@ fn blank_volumes_with_the_labels_of_a_store_are_replaced_by_its_recovery() {
 
 #[test]
 fn blank_volumes_never_start_an_empty_store_unasked() {
-    for when_recreated in [WhenRecreated::Restore, WhenRecreated::StartEmpty] {
+    for when_recreated in [
+        WhenRecreated::Wait,
+        WhenRecreated::Restore,
+        WhenRecreated::StartEmpty,
+    ] {
         let (mut world, _) = backed_up();
         restore_blank_volumes(&mut world, &[]);
         world.back_up(|it| it.when_recreated = when_recreated);
@@ -253,11 +257,28 @@ fn a_store_never_recovers_itself_or_one_that_has_a_successor() {
 }
 
 #[test]
-fn by_default_a_store_starts_empty_and_reports_the_conflict() {
+fn by_default_a_store_beside_a_predecessor_waits_for_a_choice() {
+    let by_default = |world: &mut World| world.back_up(|it| it.when_recreated = Default::default());
+    assert_eq!(recovered_from(&outcome(&[], by_default)), None);
+    let mut world = outcome(&["lost"], by_default);
+    world.run_after(86_400);
+    assert_eq!(condition(&world, Stalled), "True PredecessorFound");
+    assert_eq!(condition(&world, Ready), "False NotInitialized");
+
+    let mut empty = world.clone();
+    empty.back_up(|it| it.ignore_predecessors = vec!["lost".into()]);
+    empty.run();
+    assert_eq!(recovered_from(&empty), None);
+    world.back_up(|it| it.when_recreated = WhenRecreated::Restore);
+    world.run();
+    assert_eq!(recovered_from(&world).unwrap(), "lost");
+}
+
+#[test]
+fn a_store_that_starts_empty_reports_the_conflict() {
     let mut world = World::new();
     world.create(3, Default::default(), Default::default());
-    world.edit(|it| it.spec.image = Some("budgeted:1".into()));
-    world.back_up(|_| {});
+    world.back_up(|it| it.when_recreated = WhenRecreated::StartEmpty);
     (world.bucket.predecessors, world.bucket.is_down) = (vec!["lost".into()], true);
     world.run();
     assert_eq!(recovered_from(&world), None);

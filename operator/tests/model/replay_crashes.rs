@@ -209,28 +209,6 @@ fn an_entry_of_another_store_or_incarnation_is_rejected() {
 }
 
 #[test]
-fn an_older_image_is_not_given_the_flag() {
-    let (mut world, entry) = crashing();
-    world.objects.default_image = "old:1".into();
-    recreate(&mut world, Some(&entry));
-    assert_stalled(
-        &world,
-        Reason::StopBeforeRejected,
-        "set spec.image to a newer one",
-    );
-    assert!(
-        world
-            .objects
-            .pods
-            .values()
-            .all(|pod| pod.stop_before.is_none())
-    );
-    world.edit(|cluster| cluster.spec.image = Some("taskstore:1".into()));
-    world.run();
-    assert_serves(&world);
-}
-
-#[test]
 fn without_an_earlier_checkpoint_the_other_volumes_can_be_tried() {
     let (mut world, entry) = crashing();
     let first = world.objects.volumes["demo-1-1"].uid.clone();

@@ -151,7 +151,7 @@ fn backups_are_pruned_soon_after_a_restore_releases_them() {
         world.tick(60);
         world.create_backup(name);
     }
-    world.back_up(|policy| policy.keep.count = 1);
+    world.back_up(|policy| policy.keep.count = Some(1));
     world.run();
     assert_eq!(world.bucket.backups.len(), 3);
     world.objects.backups.is_any_in_use = false;

@@ -307,13 +307,6 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
                 access.audiences = audiences;
             });
         }
-        ["oidc", "for", audience, extra @ ..] => {
-            let oidc = serde_json::json!({
-                "issuer": "https://id.example.com", "audience": audience, "extraAudiences": extra,
-            });
-            let oidc = serde_json::from_value(oidc).expect("a provider");
-            world.edit(|cluster| cluster.spec.access.get_or_insert_default().oidc = oidc);
-        }
         ["take", "tokens", "of", secret] => {
             let secret = (*secret).to_owned();
             world.edit(|cluster| {
@@ -368,7 +361,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         ["resume"] => world.back_up(|policy| policy.suspend = false),
         ["keep", count] => {
             let count = count.parse().expect("a number of backups");
-            world.back_up(|policy| policy.keep.count = count);
+            world.back_up(|policy| policy.keep.count = Some(count));
         }
         ["ship", "no", "log"] => world.back_up(|policy| policy.log_shipping = false),
         ["ship", "log"] => world.back_up(|policy| policy.log_shipping = true),

@@ -30,8 +30,7 @@ fn spec(template: Value) -> PodSpec {
 }
 
 fn hash(template: &Value) -> String {
-    let revision = resources::spec_hash::RENDERER_REVISION;
-    resources::revisions::template_hash(&cluster(template.clone()), revision).unwrap()
+    resources::spec_hash::hash(&cluster(template.clone()).spec)
 }
 
 #[test]
@@ -122,20 +121,21 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
             // Variables and mounts that the app sets itself stay, and may refer to ours.
             assert_eq!(named(container)[..2], own[..2]);
             assert_eq!(named(container)[3], "TASKSTORE_CA_FILE=/mine/ca.crt");
-            assert_eq!(mounts, ["mine"]);
+            assert_eq!(mounts, ["mine", "taskstore-ca"]);
         } else {
             assert_eq!(named(container), own);
-            assert_eq!(mounts, ["taskstore-ca"]);
+            assert_eq!(mounts, ["taskstore-ca"; 2]);
         }
     }
     let mut theirs = cluster(mailer());
     theirs.spec.tls.secret_name = Some("web".into());
+    theirs.spec.default_access = Some(crds::access::DefaultAccess::Open);
     let theirs = pod(&theirs).spec.unwrap();
     let volumes = theirs.volumes.iter().flatten();
     let volumes: Vec<&str> = volumes.map(|volume| volume.name.as_str()).collect();
     assert_eq!(
         volumes,
-        ["data", "tls", "mine"],
+        ["data", "tls", "taskstore-member-tokens", "mine"],
         "the CA of its Secret is the user's"
     );
     assert!(!named(apps(&theirs)[0]).contains(&ca.to_owned()));
@@ -143,8 +143,7 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
 
 #[test]
 fn an_app_gets_a_token_unless_it_mounts_its_own() {
-    let mut access_state = cluster(mailer());
-    access_state.spec.access = Some(Default::default());
+    let mut store = cluster(mailer());
     let dirs = |cluster: &TaskStoreCluster| -> Vec<Vec<String>> {
         let spec = pod(cluster).spec.unwrap();
         let mounts = |container: &&Container| container.volume_mounts.clone().unwrap_or_default();
@@ -158,19 +157,16 @@ fn an_app_gets_a_token_unless_it_mounts_its_own() {
     };
     let (ca, token) = ("/var/run/taskstore", "/var/run/secrets/taskstore");
     assert_eq!(
-        dirs(&access_state),
+        dirs(&store),
         [vec![ca, token], vec![ca, token], vec![token]]
     );
-    let template = access_state.spec.template.as_mut().unwrap();
+    let template = store.spec.template.as_mut().unwrap();
     template.spec["containers"][0]["volumeMounts"][0]["mountPath"] = json!(format!("{token}/"));
-    assert_eq!(
-        dirs(&access_state),
-        [vec![ca, token], vec![ca, token], vec![]]
-    );
-    access_state.spec.tls.secret_name = Some("web".into());
-    assert_eq!(dirs(&access_state), [vec![token], vec![token], vec![]]);
+    assert_eq!(dirs(&store), [vec![ca, token], vec![ca, token], vec![]]);
+    store.spec.tls.secret_name = Some("web".into());
+    assert_eq!(dirs(&store), [vec![token], vec![token], vec![]]);
 
-    let volumes = pod(&access_state).spec.unwrap().volumes.unwrap();
+    let volumes = pod(&store).spec.unwrap().volumes.unwrap();
     let ours = volumes.into_iter().find(|it| it.name == "taskstore-ca");
     let token = json!({"audience": "https://demo.shop.svc", "path": "token"});
     assert_eq!(

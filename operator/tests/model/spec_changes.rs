@@ -127,6 +127,10 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         spec_violations: _,
         verdict: _,
     } = &observed;
+    // A store that has never had access rules was not told to remove them.
+    let applied_rules = applied_rules
+        .as_ref()
+        .filter(|it| it.rules.is_some() || it.rejected.is_some());
     let mut lines = vec![
         format!(
             "refused {rejected_expansion:?} restore {restore:?} {in_place:?} {lifetimes:?} drill {}",
@@ -275,6 +279,8 @@ fn pod_line(pod: &Pod) -> String {
         started_image: _,
         problem,
         app,
+        // A member that was created while the store was open keeps running once it has rules.
+        access: _,
         backup_access,
         memory_limit,
         memory_request,
@@ -287,9 +293,10 @@ fn pod_line(pod: &Pod) -> String {
             containers,
             // Containers keep their token when the access rules are taken away.
             audience: _,
+            account,
             problem,
         } = app;
-        format!("{images:?} {:?} {problem:?}", containers.keys())
+        format!("{images:?} {:?} {account:?} {problem:?}", containers.keys())
     });
     format!(
         "pod {phase:?} {ready} {lifecycle:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \

@@ -1,4 +1,4 @@
-//! Tests a standby and its primary, and the warning about a restore that drops access rules or backups. `crash_plans`
+//! Tests a standby and its primary, and the warning about a restore that drops backups. `crash_plans`
 //! also runs the takeover with a fault at every effect.
 
 use crds::conditions::get;
@@ -171,8 +171,7 @@ fn the_takeover_permission_follows_the_spec() {
     world.back_up(|policy| policy.allow_takeover = true);
     world.create_backup("first");
     world.run();
-    assert_eq!(takeover_ready(&world), "False TakeoverPending");
-    world.allow_takeover();
+    assert_eq!(takeover_ready(&world), "True TakeoverAllowed");
     world.back_up(|policy| policy.destination.region = Some("west".into()));
     world.run();
     assert_eq!(takeover_ready(&world), "True TakeoverAllowed");
@@ -191,7 +190,7 @@ fn the_takeover_permission_follows_the_spec() {
     let before = pods(&world);
     world.tick(3_600);
     world.run();
-    world.edit(|cluster| cluster.spec.image = Some("sealable:2".into()));
+    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     world.run();
     assert_eq!(
         condition(&world, ConditionType::Progressing),
@@ -240,27 +239,17 @@ fn a_new_incarnation_of_the_primary_takes_the_permission_from_the_spec() {
 }
 
 #[test]
-fn a_restore_that_drops_access_rules_or_backups_says_so() {
+fn a_restore_that_drops_backups_says_so() {
     let mut world = World::new();
-    world.bucket.has_access_rules = true;
     world.create_restored(3);
-    world.edit(|cluster| cluster.spec.image = Some("ruled:1".into()));
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::Unprotected),
-        "True AccessRulesDropped"
-    );
     let events = transitions::between(
         &TaskStoreClusterStatus::default(),
         &world.status(),
         text::NAMES,
     );
-    let warning = events
-        .iter()
-        .find(|event| event.reason == "AccessRulesDropped");
+    let warning = events.iter().find(|event| event.reason == "BackupsDropped");
     assert!(warning.unwrap().warns && warning.unwrap().message.contains("no spec.backup"));
-    world.edit(|cluster| cluster.spec.access = Some(serde_json::from_value(json!({})).unwrap()));
-    world.run();
     assert_eq!(
         condition(&world, ConditionType::Unprotected),
         "True BackupsDropped"

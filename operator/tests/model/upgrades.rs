@@ -17,20 +17,19 @@ fn set_level(world: &mut World, level: Option<u32>) {
     world.run();
 }
 
-/// Returns a store at level 6 whose members support level 7.
+/// Returns a store at level 10 whose members support level 11.
 fn upgraded(level: Option<u32>) -> World {
     let mut world = World::settled_with(3);
-    set_image(&mut world, "sealable:1");
     let pods = world.objects.pods.clone();
     set_level(&mut world, level);
     assert_eq!(world.objects.pods, pods, "the field restarts nothing");
-    set_image(&mut world, "budgeted:1");
+    set_image(&mut world, "next:1");
     world
 }
 
 fn assert_finalized_after(world: &mut World, seconds: i64) {
     world.run_after(seconds - 1);
-    assert_eq!(world.raft.feature_level, 6);
+    assert_eq!(world.raft.feature_level, 10);
     assert_eq!(
         condition(world, FeatureLevelHeld),
         "True FinalizationScheduled"
@@ -38,7 +37,7 @@ fn assert_finalized_after(world: &mut World, seconds: i64) {
     world.run_after(1);
     assert_eq!(
         (world.raft.feature_level, world.status().upgrade),
-        (7, None)
+        (11, None)
     );
     assert_eq!(condition(world, FeatureLevelHeld), "absent");
 }
@@ -59,7 +58,7 @@ fn an_upgrade_is_finalized_after_a_week_despite_outages() {
 #[test]
 fn another_image_or_a_lost_status_restarts_the_timer() {
     let changes: [fn(&mut World); 2] = [
-        |it| set_image(it, "budgeted:2"),
+        |it| set_image(it, "next:2"),
         |it| it.write_status(Default::default()),
     ];
     for change in changes {
@@ -73,7 +72,7 @@ fn another_image_or_a_lost_status_restarts_the_timer() {
 
 #[test]
 fn a_held_upgrade_can_be_reverted() {
-    let mut world = upgraded(Some(6));
+    let mut world = upgraded(Some(10));
     world.run_after(30 * DAY);
     assert_eq!(condition(&world, FeatureLevelHeld), "True HeldBySpec");
     assert_eq!(condition(&world, Progressing), "False Settled");
@@ -81,27 +80,27 @@ fn a_held_upgrade_can_be_reverted() {
     set_level(&mut unpinned, None);
     assert_finalized_after(&mut unpinned, 7 * DAY);
 
-    set_image(&mut world, "sealable:1");
+    set_image(&mut world, "taskstore:1");
     assert_eq!(condition(&world, Progressing), "False Settled");
     assert_eq!(
         (world.raft.feature_level, world.status().upgrade),
-        (6, None)
+        (10, None)
     );
 }
 
 #[test]
 fn a_higher_level_finalizes_at_once_and_a_lower_one_changes_nothing() {
-    let mut world = upgraded(Some(9));
-    assert_eq!(world.raft.feature_level, 7);
+    let mut world = upgraded(Some(13));
+    assert_eq!(world.raft.feature_level, 11);
     set_level(&mut world, Some(6));
-    assert_eq!(world.raft.feature_level, 7);
+    assert_eq!(world.raft.feature_level, 11);
     assert_eq!(condition(&world, Progressing), "False Settled");
 
     let mut world = World::settled_with(3);
-    set_level(&mut world, Some(6));
-    set_image(&mut world, "budgeted:1");
+    set_level(&mut world, Some(10));
+    set_image(&mut world, "next:1");
     assert_eq!(
-        world.raft.feature_level, 6,
+        world.raft.feature_level, 10,
         "it rises no further than the spec allows"
     );
 }

@@ -150,18 +150,3 @@ fn accepts_typical_app_settings() {
         assert_eq!(found, [], "{pointer}");
     }
 }
-
-/// Templates that predate `spec.access` may already use the name.
-#[test]
-fn tokens_volume_is_reserved_only_with_access() {
-    let template = json!({"spec": {
-        "containers": [{"name": "app", "image": "app:1"}],
-        "volumes": [{"name": TOKENS_VOLUME, "emptyDir": {}}],
-    }});
-    let mut cluster = TaskStoreCluster::new("demo", Default::default());
-    cluster.spec.template = serde_json::from_value(template).unwrap();
-    assert_eq!(violations(&cluster), []);
-    cluster.spec.access = Some(Default::default());
-    let rejected = violations(&cluster);
-    assert_eq!(rejected[0].field, "spec.template.spec.volumes[0].name");
-}

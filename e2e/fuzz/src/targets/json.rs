@@ -45,10 +45,15 @@ fn write(schema: &'static Message, encoded: &[u8], with_bytes: bool) -> String {
         LazyLock::new(|| DescriptorPool::decode(taskstore_proto::DESCRIPTORS).unwrap());
     let descriptor = POOL.get_message_by_name(&format!("taskstore.v1.{}", schema.name));
     let message = DynamicMessage::decode(descriptor.unwrap(), encoded).unwrap();
-    serde_json::to_string(&JsonMessage::new(
-        schema,
-        &message.encode_to_vec(),
-        with_bytes,
-    ))
-    .unwrap()
+    let encoded = message.encode_to_vec();
+    let written = JsonMessage::new(schema, &encoded, with_bytes);
+    if schema.field("reset").is_none() {
+        return serde_json::to_string(&written).unwrap();
+    }
+    // An update names only the settings that it changes.
+    let mut update = serde_json::to_value(written).unwrap();
+    if let Some(settings) = update.get_mut("settings").and_then(|it| it.as_object_mut()) {
+        settings.retain(|_, value| *value != 0 && *value != false);
+    }
+    update.to_string()
 }

@@ -79,11 +79,11 @@ pub fn promised(store: &Value) {
     let status = &store["status"]["backup"];
     let gaps = items(&status["gaps"]).iter();
     let run_started = (sim_os::wall_time() - sim_os::now()).duration_since(UNIX_EPOCH);
+    let keep = store["spec"]["backup"]["keep"].clone();
+    let keep: crds::backup_policy::Keep = serde_json::from_value(keep).expect("a retention");
     let promise = Promise {
         run_started_ms: run_started.expect("a recent time").as_millis() as u64,
-        keep_count: store["spec"]["backup"]["keep"]["count"]
-            .as_u64()
-            .expect("a count") as usize,
+        keep_count: keep.max_count().expect("a count") as usize,
         from_ms: status.get("recoverableFrom").map_or(u64::MAX, ms),
         // The time of a backup is rounded up to a whole second.
         to_ms: ms(&status["recoverableTo"]).saturating_sub(1_000),

@@ -93,7 +93,7 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
         if let Response::Claimed { id, .. } = &call.result
             && let Some((before, created)) = predecessors.get(id)
             && history.includes(call.incarnation(), created.revision)
-            && has_settings(history, call)
+            && has_rules(history, call)
             && !history.was_settle_sent(before, call.returned)
         {
             let detail = format!("{call} overtook {created}");
@@ -105,7 +105,7 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
 
 /// A restore to an early time also loses the queue settings. They precede the first write in their namespace, but
 /// not always the first read.
-fn has_settings(history: &History, call: &Call) -> bool {
+fn has_rules(history: &History, call: &Call) -> bool {
     let mut writes = history.calls.iter().filter(|it| it.is_write());
     let first = writes.find(|it| (it.store, it.namespace) == (call.store, call.namespace));
     let configured_in = history.configured_in.get(&(call.store, call.namespace));

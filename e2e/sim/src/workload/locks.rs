@@ -22,10 +22,10 @@ impl Client {
             key: KEY.into(),
             holder: name.into(),
             lease_ms: lease.as_millis() as u64,
-            drop: fastrand::bool(),
+            ephemeral: fastrand::bool(),
         }));
         let (sent, wait) = (now(), Duration::from_secs(pick(&[0, 20])));
-        let acquired = acquire.wait(wait).send().await?;
+        let acquired = acquire.wait(wait).try_send().await?;
         if !acquired.done {
             return Ok(());
         }
@@ -49,7 +49,7 @@ impl Client {
         }
         sleep(lease.mul_f64(1.5 * fastrand::f64())).await;
         let (sent, write) = (now(), records.write().if_held(held.clone()));
-        match write.put("guarded", name).send().await {
+        match write.put("guarded", name).try_send().await {
             Ok(written) => self.record(sent, written.revision, Response::WroteLocked { token }),
             Err(error) if error.is_lease_lost() => reach(Milestone::StaleHolderFenced),
             Err(_) => {}

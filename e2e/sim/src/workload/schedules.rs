@@ -22,7 +22,7 @@ impl Client {
             task: Some(v1::NewTask::default()),
             ..Default::default()
         };
-        self.client.ensure_schedule(set).await?;
+        self.client.set_schedule(set).await?;
         let mut tasks = self.unfinished_tasks(NAME).await?;
         if !history().has_clock_jumped() {
             tasks.windows(2).for_each(|pair| check(&pair[0], &pair[1]));

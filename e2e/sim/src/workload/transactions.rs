@@ -44,7 +44,7 @@ impl Client {
             queue: QUEUE.into(),
             task: Some(v1::NewTask {
                 id: name.into(),
-                attempts_max: 1_000,
+                max_attempts: 1_000,
                 ..Default::default()
             }),
         });

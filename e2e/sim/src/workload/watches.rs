@@ -28,7 +28,7 @@ impl Client {
             index.insert(key.into(), json!(name));
             write.put(key, name)
         };
-        write.put(INDEX, &index).send().await.map(drop)
+        write.put(INDEX, &index).try_send().await.map(drop)
     }
 
     /// Never returns.

@@ -33,12 +33,12 @@ const CLAIMS_PER_ROUND: usize = 2;
 
 impl Client {
     pub(super) async fn run_workflow(&self, name: &str) -> Result<(), CallError> {
-        let rules = Some(v1::QueueRules {
-            group_starts_max: 2 * STARTS_MAX,
-            group_starts_per_ms: PERIOD.as_millis() as u64,
-            crashes_max: pick(&[0, 1, 1, 2]),
+        let rules = Some(v1::QueueSettings {
+            group_rate_limit: 2 * STARTS_MAX,
+            group_rate_period_ms: PERIOD.as_millis() as u64,
+            max_lease_expirations: pick(&[0, 1, 1, 2]),
             keep_payloads: pick(&[true, true, false]),
-            keep_ms: pick(&[1_000, limits::FINISHED_AGE_MS_MIN]),
+            retention_ms: pick(&[1_000, limits::FINISHED_AGE_MS_MIN]),
             ..Default::default()
         });
         let (namespace, queue) = (self.namespace.into(), QUEUE.into());
@@ -46,7 +46,7 @@ impl Client {
             .call(v1::SetQueueRequest {
                 namespace,
                 queue,
-                rules,
+                settings: rules,
             })
             .await?;
         let incarnation = self.client.incarnation();
@@ -108,7 +108,7 @@ impl Client {
             let starts: u32 = workflow
                 .steps
                 .iter()
-                .map(|it| it.attempts + it.abandonments)
+                .map(|it| it.attempts + it.lease_expirations)
                 .sum();
             if starts > STARTS_MAX + late_settles(&workflow) && is_intact() {
                 broken("a group has exceeded its rate limit", &workflow);
@@ -199,7 +199,7 @@ impl Client {
         let list = v1::ListRequest {
             namespace: self.namespace.into(),
             queue: QUEUE.into(),
-            group: name.into(),
+            group: Some(name.into()),
             ..Default::default()
         };
         let steps = self.client.call(list).await?.tasks;
@@ -249,10 +249,10 @@ impl Client {
         Ok(())
     }
 
-    async fn limit_group(&self, group: &str, starts_max: u32) -> Result<(), CallError> {
+    async fn limit_group(&self, group: &str, rate_limit: u32) -> Result<(), CallError> {
         let (namespace, queue, group) = (self.namespace.into(), QUEUE.into(), group.into());
-        let limits = Some(v1::GroupLimits {
-            starts_max,
+        let limits = Some(v1::GroupSettings {
+            rate_limit,
             ..Default::default()
         });
         self.client
@@ -260,7 +260,7 @@ impl Client {
                 namespace,
                 queue,
                 group,
-                limits,
+                settings: limits,
             })
             .await
             .map(drop)
@@ -276,7 +276,7 @@ impl Client {
         let filter = Some(v1::Filter {
             queue: QUEUE.into(),
             states: states.iter().map(|it| (*it).into()).collect(),
-            group: group.into(),
+            group: (!group.is_empty()).then(|| group.into()),
             ..Default::default()
         });
         let act = v1::ActRequest {
@@ -297,7 +297,7 @@ fn steps(name: &str) -> Steps {
             kind: (*kind).into(),
             group: name.into(),
             cleanup: *kind == CLEANUP,
-            start_by_ms: if expires { host::unix_ms() + 2_000 } else { 0 },
+            expires_ms: if expires { host::unix_ms() + 2_000 } else { 0 },
             ..Default::default()
         };
         Steps::new(QUEUE, task)
@@ -346,6 +346,6 @@ fn late_settles(workflow: &v1::Workflow) -> u32 {
     workflow
         .steps
         .iter()
-        .map(|step| step.attempts.min(step.abandonments))
+        .map(|step| step.attempts.min(step.lease_expirations))
         .sum()
 }

@@ -96,10 +96,10 @@ fn task_in(group: &str) -> v1::NewTask {
 }
 
 async fn retry_and_redrive(queue: &Queue<'_>) -> Result<()> {
-    let settings = v1::QueueRules {
-        attempts_max: 3,
-        crashes_max: 1_000,
-        retry_ms_first: 20,
+    let settings = v1::QueueSettings {
+        max_attempts: 3,
+        max_lease_expirations: 1_000,
+        backoff_initial_ms: 20,
         ..Default::default()
     };
     queue.set(settings).await?;
@@ -169,20 +169,23 @@ async fn lease_expiration(queue: &Queue<'_>) -> Result<()> {
 
 async fn timeout(queue: &Queue<'_>) -> Result<()> {
     let task = v1::NewTask {
-        run_ms_max: 1_000,
-        attempts_max: 1,
+        timeout_ms: 1_000,
+        max_attempts: 1,
         ..new_task()
     };
     queue.create(&task).await?;
     let hang = async |_: v1::Task, _: v1::Lease| Ok(());
     let dead = queue.work_until(&task.id, TaskState::Discarded, hang);
-    ensure!(dead.await?.abandonments == 0, "the lease expired instead");
+    ensure!(
+        dead.await?.lease_expirations == 0,
+        "the lease expired instead"
+    );
     Ok(())
 }
 
 async fn expiration(queue: &Queue<'_>) -> Result<()> {
     let task = v1::NewTask {
-        start_by_ms: now_ms() + 200,
+        expires_ms: now_ms() + 200,
         ..new_task()
     };
     match queue.create(&task).await {
@@ -301,10 +304,10 @@ async fn fail_and_retry(
 
 /// The window outlasts the scenario, so only one task of the group ever starts.
 async fn group_rate_limit(queue: &Queue<'_>) -> Result<()> {
-    let settings = v1::QueueRules {
-        group_starts_max: 1,
-        group_starts_per_ms: 3_600_000,
-        crashes_max: 1_000,
+    let settings = v1::QueueSettings {
+        group_rate_limit: 1,
+        group_rate_period_ms: 3_600_000,
+        max_lease_expirations: 1_000,
         ..Default::default()
     };
     queue.set(settings).await?;
@@ -324,10 +327,10 @@ async fn group_overrides(queue: &Queue<'_>) -> Result<()> {
         namespace: NAMESPACE.into(),
         queue: queue.name.clone(),
         group: "limited".into(),
-        limits: Some(v1::GroupLimits {
-            running_max: 1,
-            starts_max: 2,
-            starts_per_ms: 200,
+        settings: Some(v1::GroupSettings {
+            max_concurrency: 1,
+            rate_limit: 2,
+            rate_period_ms: 200,
         }),
     };
     queue.store.call(limit).await?;
@@ -387,7 +390,7 @@ async fn group_pause(queue: &Queue<'_>) -> Result<()> {
 /// Workers without a handler return a task until it has waited for a while. That must not use up its only attempt.
 async fn unhandled(queue: &Queue<'_>) -> Result<()> {
     let task = v1::NewTask {
-        attempts_max: 1,
+        max_attempts: 1,
         ..new_task()
     };
     queue.create(&task).await?;
@@ -421,7 +424,7 @@ async fn search(queue: &Queue<'_>) -> Result<()> {
         action: v1::Action::Cancel.into(),
         filter: Some(v1::Filter {
             queue: queue.name.clone(),
-            payload_contains: "needle".into(),
+            payload_contains: Some("needle".into()),
             ..Default::default()
         }),
         ..Default::default()
@@ -474,11 +477,11 @@ async fn pause(queue: &Queue<'_>) -> Result<()> {
 
 /// The length, concurrency and rate limits.
 async fn limits(queue: &Queue<'_>) -> Result<()> {
-    let settings = v1::QueueRules {
+    let settings = v1::QueueSettings {
         max_length: 3,
-        running_max: 2,
-        starts_max: 2,
-        starts_per_ms: 200,
+        max_concurrency: 2,
+        rate_limit: 2,
+        rate_period_ms: 200,
         ..Default::default()
     };
     queue.set(settings).await?;
@@ -493,7 +496,7 @@ async fn limits(queue: &Queue<'_>) -> Result<()> {
     let work = async |_: v1::Task, lease: v1::Lease| {
         let running = queue.stats().await?.running;
         ensure!(
-            running <= settings.running_max.into(),
+            running <= settings.max_concurrency.into(),
             "{running} tasks run"
         );
         queue.complete(lease).await.map(drop)

@@ -30,11 +30,11 @@ impl<'a> Queue<'a> {
         }
     }
 
-    pub async fn set(&self, settings: v1::QueueRules) -> Result<()> {
+    pub async fn set(&self, settings: v1::QueueSettings) -> Result<()> {
         let request = v1::SetQueueRequest {
             namespace: NAMESPACE.into(),
             queue: self.name.clone(),
-            rules: Some(settings),
+            settings: Some(settings),
         };
         self.store.call(request).await.context("set").map(drop)
     }
@@ -69,6 +69,7 @@ impl<'a> Queue<'a> {
             action: action.into(),
             filter: Some(v1::Filter {
                 queue: self.name.clone(),
+                all: true,
                 ..Default::default()
             }),
             ..Default::default()
@@ -82,7 +83,7 @@ impl<'a> Queue<'a> {
             namespace: NAMESPACE.into(),
             queues: vec![self.name.clone()],
             claim_id: unique_id(),
-            tasks_max: 10,
+            max_tasks: 10,
             wait_ms: CLAIM_WAIT_MS,
             lease_ms: LEASE_MS,
             worker: "soak".into(),

@@ -28,8 +28,8 @@ struct Ticks {
 
 pub async fn run(workload: Workload<'_>) -> Result<()> {
     let queue = Queue::new(workload.store, "ticks");
-    let settings = v1::QueueRules {
-        keep_ms: RETENTION_MS,
+    let settings = v1::QueueSettings {
+        retention_ms: RETENTION_MS,
         ..Default::default()
     };
     queue.set(settings).await?;

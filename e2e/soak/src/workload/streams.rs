@@ -76,10 +76,10 @@ pub async fn run(workload: Workload<'_>, stream: &'static Stream) -> Result<()> 
     let Workload { store, journal, .. } = workload;
     let queue = Queue::new(store, stream.queue);
     // Retention by count keeps a round until its comparison, however long that takes.
-    let settings = v1::QueueRules {
+    let settings = v1::QueueSettings {
         ordered: stream.is_fifo,
-        retry_ms_max: 1_000,
-        keep_tasks: stream.round_tasks as u64,
+        backoff_max_ms: 1_000,
+        retention_count: stream.round_tasks as u64,
         ..Default::default()
     };
     queue.set(settings).await?;
@@ -177,7 +177,7 @@ impl Round {
             priority: if stream.is_fifo { 0 } else { index as u32 % 3 },
             labels: vec![label.clone()],
             lease_ms: LEASE_MS,
-            attempts_max: 1_000,
+            max_attempts: 1_000,
             not_before_ms,
             ..Default::default()
         };

@@ -1,295 +1,194 @@
-//! Checks the behaviour that earlier programs rely on, in both ways to upgrade: the previous release's client tests
-//! run against today's clients and store, and the clients of earlier releases against today's store.
+//! Checks a client and a store of different releases. Some JSON fields have other names in the baseline, so each call
+//! must either work, or fail with a clear error and change nothing. None may return a misread field.
 
-use crate::build::baseline::{self, Baseline, LEVEL_7, LEVEL_8, LEVEL_9};
-use crate::build::cargo::{NODE, compile, harness, workspace};
-use crate::build::go::go;
-use crate::build::python::{self, PACKAGE as PYTHON};
-use crate::build::typescript::{self, PACKAGE as TYPESCRIPT, npm};
-use crate::checks::conformance::SUITE;
-use crate::checks::go::MODULE as GO;
-use crate::checks::python::pytest;
-use crate::host;
-use crate::process::{output, program};
+use super::driver::{Client, Driver, Outcome, QUEUE};
+use crate::build::baseline;
+use crate::build::cargo::{NODE, compile, workspace};
+use crate::process::program;
 use crate::progress::step;
-use anyhow::Result;
-use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use tempfile::TempDir;
-use tokio::process::Command;
+use anyhow::{Result, bail, ensure};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
 
-pub const FULL_BATCH_SCRIPT: &str = "compat/full_batch.py";
+const CLIENT_IS_OLDER: &str = "upgrade this client library";
+const STORE_IS_OLDER: &str = "the store is older than this client library";
+/// The id of a task that is in the queue before the client starts.
+const WAITING: &str = "waiting";
 
-const PYTHON_SAMPLE: [&str; 4] = [
-    "tests/test_actions.py",
-    "tests/test_compat.py",
-    "tests/test_typed_queues.py",
-    "tests/test_workflows.py",
-];
-/// These need more tools, and mostly test other projects. The `python` check runs today's.
-const PYTHON_OMITTED: [&str; 4] = [
-    "--ignore=tests/test_celery_suites.py",
-    "--ignore=tests/test_celery_vs_redis.py",
-    "--ignore=tests/test_django.py",
-    "--ignore=tests/test_sqs_clients.py",
-];
-const CASES_SAMPLE: [&str; 3] = [
-    "--clients=python",
-    "cases/test_calls.py",
-    "cases/test_workflows.py",
-];
+enum Expected {
+    /// Part of the value, which `null` leaves open.
+    Returns(Value),
+    /// Part of the message of an `INVALID_FIELD`.
+    Fails(&'static str),
+}
 
-/// Today's files with workflow programs that use only the API of level 9.
-const PYTHON_PROGRAMS: &str = "tests/test_compat_workflows.py";
-const TYPESCRIPT_PROGRAMS: &str = "test/compat-workflows.test.ts";
-const GO_PROGRAMS: &str = "compat_workflows_test.go";
-/// It calls unexported functions, whose signatures may change. So today's version replaces it.
-const GO_PRIVATE_TESTS: &str = "coalesce_test.go";
-/// It compares private tables with the store's fields.
-const PYTHON_PRIVATE_TESTS: &str = "test_protocol.py";
-const GO_FIXTURE: &str = "devstore";
+/// The clients of a checkout against a store.
+struct Pairing {
+    calls: Vec<(Value, Expected)>,
+    /// The ids in the queue afterwards.
+    tasks: &'static [&'static str],
+}
 
-/// Test code that a new feature or Python has outdated: the file in `node/clients`, the text and its replacement.
-const OUTDATED: [[&str; 3]; 4] = [
-    // Python now warns about an error response that is not closed.
+fn create(id: &str) -> Value {
+    json!({"call": "create", "id": id, "payload": {"json": "1"}})
+}
+
+fn put() -> Value {
+    json!({"call": "put", "key": "key", "value": "7"})
+}
+
+fn record() -> Value {
+    json!({"call": "record", "key": "key"})
+}
+
+/// The calls whose responses have renamed fields. The worker is last, because it may keep running.
+fn renamed_reads() -> [Value; 7] {
     [
-        "python/tests/conftest.py",
-        "except (urllib.error.URLError, OSError):",
-        "except urllib.error.HTTPError as error:\n            error.close()\n            return False\n        except OSError:",
-    ],
-    // The text of a ForwardRef now names its owner.
-    [
-        "python/tests/test_exports.py",
-        "str(annotation)",
-        r#"str(getattr(annotation, "__forward_arg__", annotation))"#,
-    ],
-    // An earlier client does not call the operations that were added since.
-    [
-        "conformance/cases/test_calls.py",
-        "called == offered",
-        "called <= offered",
-    ],
-    // This was its example of an unknown option.
-    [
-        "python/tests/test_typed_queues.py",
-        r#"{"delay": 1}"#,
-        r#"{"unknown": 1}"#,
-    ],
-];
+        json!({"call": "get", "id": WAITING}),
+        json!({"call": "tasks"}),
+        json!({"call": "queue"}),
+        json!({"call": "queues"}),
+        json!({"call": "stats"}),
+        json!({"call": "groups"}),
+        json!({"call": "work", "concurrency": 1, "lease_ms": 60_000, "grace_ms": 1_000, "scripts": {"": {}}}),
+    ]
+}
 
-/// A sample has a few tests of the previous release.
-pub async fn check(is_sample: bool) -> Result<()> {
-    let [.., previous] = &baseline::ALL;
-    let today = Today {
-        node: compile(&[NODE]).await?.join(NODE),
-        python: python::tools().await?,
-        is_sample,
+fn older_clients() -> Pairing {
+    use Expected::{Fails, Returns};
+    let mut with_timeout = create("with-timeout");
+    with_timeout["timeout_ms"] = 5_000.into();
+    let mut calls = vec![
+        (create("new"), Returns(json!({"id": "new"}))),
+        (create("deleted"), Returns(json!({"id": "deleted"}))),
+        (
+            json!({"call": "cancel", "id": "deleted"}),
+            Returns(Value::Null),
+        ),
+        (
+            json!({"call": "delete_task", "id": "deleted"}),
+            Returns(Value::Null),
+        ),
+        (put(), Returns(Value::Null)),
+        (record(), Returns(json!({"value": "7"}))),
+        // A setting under its former name must not be dropped.
+        (with_timeout, Fails("unknown field")),
+        (
+            json!({"call": "lock", "key": "lock", "lease_ms": 60_000}),
+            Fails("unknown field"),
+        ),
+        (
+            json!({"call": "set_queue", "running_max": 2}),
+            Fails(CLIENT_IS_OLDER),
+        ),
+        (
+            json!({"call": "claim", "tasks_max": 1, "wait_ms": 0, "lease_ms": 60_000}),
+            Fails(CLIENT_IS_OLDER),
+        ),
+    ];
+    calls.extend(renamed_reads().map(|call| (call, Fails(CLIENT_IS_OLDER))));
+    let tasks = &[WAITING, "new"];
+    Pairing { calls, tasks }
+}
+
+fn older_store() -> Pairing {
+    let calls = [create("new"), put(), record()].into_iter();
+    let calls = calls.chain(renamed_reads());
+    Pairing {
+        calls: calls
+            .map(|it| (it, Expected::Fails(STORE_IS_OLDER)))
+            .collect(),
+        tasks: &[WAITING],
+    }
+}
+
+/// The reverse, which is today's clients against the baseline's store, needs a build of the baseline.
+pub async fn check(also_reverse: bool) -> Result<()> {
+    let (clients, store) = (baseline::source().await?, compile(&[NODE]).await?);
+    let (pairing, store) = (older_clients(), store.join(NODE));
+    step("The last release's clients", pairing.run(&clients, &store)).await?;
+    if also_reverse {
+        let (pairing, store) = (older_store(), baseline::binary().await?);
+        step("The last release's store", pairing.run(workspace(), &store)).await?;
+    }
+    Ok(())
+}
+
+impl Pairing {
+    async fn run(&self, checkout: &Path, binary: &Path) -> Result<()> {
+        let (dir, [port, health]) = (tempfile::tempdir()?, ports::reserve()?);
+        let _member = program(binary, ["dev"])
+            .arg(format!("--client-port={port}"))
+            .arg(format!("--health-port={health}"))
+            .current_dir(&dir)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        let address = format!("127.0.0.1:{port}");
+        // gRPC has no field names, so this client works with both stores.
+        let store = TaskStoreClient::connect(&Endpoints {
+            addresses: vec![address.clone()],
+            trust: Trust::Plain,
+        })?;
+        let store = store.with_deadline(Duration::from_mins(1));
+        for client in Client::ALL {
+            let namespace = format!("{client:?}");
+            add_waiting(&store, &namespace).await?;
+            let command = client.driver(checkout, dir.path()).await?;
+            let mut driver = Driver::start(command, &address, &namespace)?;
+            for (call, expected) in &self.calls {
+                // A worker may log the error and try again, but must not do so in silence.
+                let logged = match expected {
+                    Expected::Fails(text) if call["call"] == "work" => Some(*text),
+                    _ => None,
+                };
+                match (driver.call(call, logged).await?, expected) {
+                    (Outcome::Returned(value), Expected::Returns(part))
+                        if contains(&value, part) => {}
+                    (Outcome::Failed(error), Expected::Fails(text))
+                        if error.reason == "INVALID_FIELD" && error.message.contains(text) => {}
+                    (Outcome::Logged, _) => {}
+                    (outcome, _) => bail!("{client:?}: {call} gave {outcome:?}"),
+                }
+            }
+            let ids = unclaimed(&store, &namespace).await?;
+            ensure!(ids == self.tasks, "{client:?}: the queue has {ids:?}");
+        }
+        Ok(())
+    }
+}
+
+fn contains(value: &Value, part: &Value) -> bool {
+    let mut fields = part.as_object().into_iter().flatten();
+    fields.all(|(name, field)| value[name] == *field)
+}
+
+async fn add_waiting(store: &TaskStoreClient, namespace: &str) -> Result<()> {
+    let task = v1::NewTask {
+        id: WAITING.into(),
+        ..Default::default()
     };
-    for release in [&LEVEL_7, &LEVEL_8, previous] {
-        today.reject_half_a_batch(release).await?;
-        if !is_sample || release.commit == previous.commit {
-            let title = format!("The installed clients of {:.8}", release.commit);
-            step(&title, today.serve_clients_of(release)).await?;
-        }
-    }
-    let title = format!(
-        "Workflow programs with the clients of {:.8}",
-        LEVEL_9.commit
-    );
-    step(&title, today.run_programs_with(&LEVEL_9)).await?;
-    let title = format!("The client tests of {:.8}", previous.commit);
-    step(&title, today.run_tests_of(previous)).await
-}
-
-struct Today {
-    node: PathBuf,
-    python: python::Tools,
-    is_sample: bool,
-}
-
-impl Today {
-    async fn run_tests_of(&self, release: &Baseline) -> Result<()> {
-        let copy = copy_of(release).await?;
-        let root = copy.path();
-        self.go_tests(root).await?;
-        self.typescript_tests(root).await?;
-        self.python_tests(root).await
-    }
-
-    async fn python_tests(&self, root: &Path) -> Result<()> {
-        update(root, PYTHON, |name| {
-            ["src", "pyproject.toml"].contains(&name)
-        })
-        .await?;
-        let tests = format!("{PYTHON}/tests");
-        update(root, &tests, |name| name == PYTHON_PRIVATE_TESTS).await?;
-        let mut tests = self.pytest(root, PYTHON)?;
-        if self.is_sample {
-            return pytest(tests.args(PYTHON_SAMPLE)).await;
-        }
-        host::ensure_packages(&[("redis-server", "redis-server")]).await?;
-        pytest(tests.args(PYTHON_OMITTED)).await
-    }
-
-    /// The build also checks the types of all tests.
-    async fn typescript_tests(&self, root: &Path) -> Result<()> {
-        update(root, TYPESCRIPT, |name| {
-            ["src", "scripts"].contains(&name) || name.ends_with(".json")
-        })
-        .await?;
-        let package = build_typescript(root).await?;
-        let mut tests = match self.is_sample {
-            true => program(
-                "node",
-                [
-                    "--test",
-                    "dist/test/compat.test.js",
-                    "dist/test/workflow.test.js",
-                ],
-            ),
-            false => npm(&package, &["test"]),
-        };
-        output(tests.current_dir(package).env("TASKSTORE", &self.node))
-            .await
-            .map(drop)
-    }
-
-    async fn go_tests(&self, root: &Path) -> Result<()> {
-        update(root, GO, |name| {
-            let has_tests = name.ends_with("_test.go") || ["testdata", GO_FIXTURE].contains(&name);
-            name == GO_PRIVATE_TESTS || !has_tests
-        })
-        .await?;
-        let fixture = format!("{GO}/{GO_FIXTURE}");
-        update(root, &fixture, |name| !name.ends_with("_test.go")).await?;
-        let mut tests = go(["test", "-count=1", "-parallel=8", ".", "./devstore"]);
-        let sample = "-run=Workflow|Release|Payload|Drain";
-        tests.args(self.is_sample.then_some(sample));
-        output(
-            tests
-                .current_dir(root.join(GO))
-                .env("TASKSTORE", &self.node),
-        )
-        .await
-        .map(drop)
-    }
-
-    /// Runs a release's conformance suite with its own clients.
-    async fn serve_clients_of(&self, release: &Baseline) -> Result<()> {
-        let copy = copy_of(release).await?;
-        let root = copy.path();
-        let mut cases = self.pytest(root, SUITE)?;
-        if self.is_sample {
-            return pytest(cases.args(CASES_SAMPLE)).await;
-        }
-        let driver = build_typescript(root)
-            .await?
-            .join("dist/conformance/driver.js");
-        output(go(["build", "./internal/driver"]).current_dir(root.join(GO))).await?;
-        cases
-            .arg("--clients=python,typescript,go")
-            .env("TASKSTORE_DRIVER_TYPESCRIPT", format!("node {driver:?}"))
-            .env(
-                "TASKSTORE_DRIVER_GO",
-                format!("{:?}", root.join(GO).join("driver")),
-            );
-        pytest(&mut cases).await
-    }
-
-    /// The check of each language runs the same programs with today's client. A sample has only Python's.
-    async fn run_programs_with(&self, release: &Baseline) -> Result<()> {
-        let copy = copy_of(release).await?;
-        let root = copy.path();
-        for (dir, file) in [
-            (PYTHON, PYTHON_PROGRAMS),
-            (TYPESCRIPT, TYPESCRIPT_PROGRAMS),
-            (GO, GO_PROGRAMS),
-        ] {
-            fs::copy(workspace().join(dir).join(file), root.join(dir).join(file))?;
-        }
-        pytest(self.pytest(root, PYTHON)?.arg(PYTHON_PROGRAMS)).await?;
-        if self.is_sample {
-            return Ok(());
-        }
-        let compiled = Path::new("dist")
-            .join(TYPESCRIPT_PROGRAMS)
-            .with_extension("js");
-        let mut node = program("node", ["--test"]);
-        node.arg(compiled)
-            .current_dir(build_typescript(root).await?);
-        output(node.env("TASKSTORE", &self.node)).await?;
-        let mut tests = go(["test", "-count=1", "-run=CompatWorkflow"]);
-        tests.current_dir(root.join(GO));
-        output(tests.env("TASKSTORE", &self.node)).await.map(drop)
-    }
-
-    async fn reject_half_a_batch(&self, release: &Baseline) -> Result<()> {
-        let (dir, ports) = (tempfile::tempdir()?, ports::reserve::<2>()?);
-        let mut script = self.python_tool(&release.source().await?, "python3")?;
-        script
-            .arg(harness().join(FULL_BATCH_SCRIPT))
-            .arg(&self.node)
-            .args(ports.map(|it| it.to_string()));
-        output(script.current_dir(&dir)).await.map(drop)
-    }
-
-    fn pytest(&self, root: &Path, dir: &str) -> Result<Command> {
-        let mut pytest = self.python_tool(root, "pytest")?;
-        pytest
-            .args(["-q", "-pno:cacheprovider", "--dist=worksteal"])
-            .arg(if self.is_sample { "-n2" } else { "-n8" })
-            .env("TASKSTORE", &self.node)
-            .current_dir(root.join(dir));
-        Ok(pytest)
-    }
-
-    /// The tool imports the package in `root`.
-    fn python_tool(&self, root: &Path, name: &str) -> Result<Command> {
-        let path = std::env::join_paths([root.join(PYTHON).join("src"), self.python.libraries()])?;
-        let mut tool = self.python.run(name, &[]);
-        tool.env("PYTHONPATH", path);
-        Ok(tool)
-    }
-}
-
-async fn copy_of(release: &Baseline) -> Result<TempDir> {
-    let copy = tempfile::tempdir()?;
-    output(
-        program("cp", ["-rT"])
-            .arg(release.source().await?)
-            .arg(copy.path()),
-    )
-    .await?;
-    for [file, old, new] in OUTDATED {
-        let file = copy.path().join("node/clients").join(file);
-        if file.exists() {
-            fs::write(&file, fs::read_to_string(&file)?.replace(old, new))?;
-        }
-    }
-    Ok(copy)
-}
-
-/// Replaces the chosen entries of a directory in `root` with today's.
-async fn update(root: &Path, dir: &str, is_chosen: fn(&str) -> bool) -> Result<()> {
-    let chosen = |root: &Path| -> Result<Vec<PathBuf>> {
-        let mut entries = fs::read_dir(root.join(dir))?.collect::<Result<Vec<_>, _>>()?;
-        entries.retain(|it| is_chosen(&it.file_name().to_string_lossy()));
-        Ok(entries.iter().map(fs::DirEntry::path).collect())
+    let request = v1::CreateRequest {
+        namespace: namespace.into(),
+        queue: QUEUE.into(),
+        task: Some(task),
     };
-    output(program("rm", ["-r"]).args(chosen(root)?)).await?;
-    output(
-        program("cp", ["-r"])
-            .args(chosen(workspace())?)
-            .arg(root.join(dir)),
-    )
-    .await
-    .map(drop)
+    Ok(store.create(request).await.map(drop)?)
 }
 
-async fn build_typescript(root: &Path) -> Result<PathBuf> {
-    let package = root.join(TYPESCRIPT);
-    symlink(typescript::tools().await?, package.join("node_modules"))?;
-    output(&mut npm(&package, &["run", "build"])).await?;
-    Ok(package)
+/// Returns the ids in the queue, and fails if a task has been claimed.
+async fn unclaimed(store: &TaskStoreClient, namespace: &str) -> Result<Vec<String>> {
+    let request = v1::ListRequest {
+        namespace: namespace.into(),
+        queue: QUEUE.into(),
+        ..Default::default()
+    };
+    let tasks = store.call(request).await?.tasks;
+    let is_unclaimed =
+        |task: &v1::Task| task.state() == v1::TaskState::Available && task.started_ms == 0;
+    ensure!(tasks.iter().all(is_unclaimed), "{namespace}: {tasks:?}");
+    Ok(tasks.into_iter().map(|task| task.id).collect())
 }

@@ -1,59 +1,100 @@
-//! Runs the examples in each earlier release's manual, against today's clients and store.
+//! Runs the examples in the baseline's manual against this checkout's clients and store. Each passes unchanged, or
+//! after an upgrade step from the changelog. Those for Rust, Kubernetes and the outbox are not run.
 
 use crate::build::cargo::{NODE, compile};
 use crate::build::{baseline, python as python_tools, typescript as package};
 use crate::checks::{go, nextest, python, typescript};
 use crate::process::{output, program};
 use crate::progress::step;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 
-/// Messages that a manual searches for, and that have been reworded since. The promise does not cover their text.
-const REWORDED: [&str; 8] = [
-    "because the queue is paused",
-    "as many tasks as its rules allow",
-    "because its group runs as many",
-    "has started as many",
-    "next attempt",
-    "because its children are not finished",
-    "children *101 not finished",
-    "abandoned 0",
+/// A change that a page's examples need. The changelog must quote both texts as code.
+struct Break {
+    page: &'static str,
+    old: &'static str,
+    new: &'static str,
+}
+
+const BREAKS: &[Break] = &[
+    Break {
+        page: "docs/rust.md",
+        old: "run_ms_max",
+        new: "timeout_ms",
+    },
+    Break {
+        page: "docs/go.md",
+        old: "Priority: 5",
+        new: "Priority: new(5)",
+    },
+    Break {
+        page: "docs/go.md",
+        old: "TTL: 24 * time.Hour",
+        new: "TTL: new(24 * time.Hour)",
+    },
+    Break {
+        page: "docs/go.md",
+        old: "func(settings *taskstore.QueueConfig) {\n\t\tsettings.RateLimit, settings.RatePeriod = 600, time.Minute\n\t}",
+        new: "taskstore.QueueUpdate{RateLimit: new(600), RatePeriod: new(time.Minute)}",
+    },
 ];
 
 pub async fn check() -> Result<()> {
     let built = compile(&[NODE]).await?;
-    for release in baseline::ALL {
-        let copy = tempfile::tempdir()?;
-        let root = copy.path().join("release");
-        copy_manual(&release.source().await?, &root).await?;
-        let examples = async {
-            let mut pages = nextest::tests(&["--test=pages", "--run-ignored=all"]).await?;
-            output(pages.env("TASKSTORE_MANUAL", &root)).await?;
-            python::docs(&root, &python_tools::tools().await?, built.clone()).await?;
-            // The first release has only the Python and Rust clients.
-            if root.join(go::PAGE).exists() {
-                go::docs(&root, &built).await?;
-                typescript::docs(&root, &package::built().await?, &built).await?;
-            }
-            Ok(())
-        };
-        step(&format!("The manual of {:.8}", release.commit), examples).await?;
+    let copy = tempfile::tempdir()?;
+    let root = copy.path().join("release");
+    let source = baseline::source().await?;
+    output(program("cp", ["-r"]).arg(source).arg(&root)).await?;
+    upgrade(&root)?;
+
+    let mut pages = nextest::tests(&["--test=pages", "--run-ignored=all"]).await?;
+    let pages = output(pages.env("TASKSTORE_MANUAL", &root));
+    let shell = step("The shell examples", pages).await.map(drop);
+    let (tools, package) = (python_tools::tools().await?, package::built().await?);
+    let results = [
+        shell,
+        step(
+            "The Python examples",
+            python::docs(&root, &tools, built.clone()),
+        )
+        .await,
+        step("The Go examples", go::docs(&root, &built)).await,
+        step(
+            "The TypeScript examples",
+            typescript::docs(&root, &package, &built),
+        )
+        .await,
+    ];
+    let errors = results.into_iter().filter_map(Result::err);
+    let errors = Vec::from_iter(errors.map(|error| format!("{error:#}")));
+    ensure!(errors.is_empty(), "{}", errors.join("\n"));
+    Ok(())
+}
+
+/// Applies the upgrade steps to the manual in `root`.
+fn upgrade(root: &Path) -> Result<()> {
+    for Break { page, old, new } in BREAKS {
+        let file = root.join(page);
+        let text = fs::read_to_string(&file)?;
+        ensure!(text.contains(old), "{page} has no `{old}`");
+        fs::write(file, text.replace(old, new))?;
     }
     Ok(())
 }
 
-/// Copies a release. Its examples still run the commands whose messages were reworded, but accept any output.
-async fn copy_manual(from: &Path, to: &Path) -> Result<()> {
-    output(program("cp", ["-r"]).arg(from).arg(to)).await?;
-    for page in fs::read_dir(to.join("docs"))? {
-        let page = page?.path();
-        if page.extension().is_some_and(|it| it == "md") {
-            let relax =
-                |text: String, message| text.replace(&format!("grep '{message}'"), "grep .");
-            let text = REWORDED.iter().fold(fs::read_to_string(&page)?, relax);
-            fs::write(page, text)?;
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::build::cargo::workspace;
+
+    #[test]
+    fn every_break_is_in_the_changelog() {
+        let changelog = fs::read_to_string(workspace().join("docs/CHANGELOG.md")).unwrap();
+        let texts = BREAKS.iter().flat_map(|it| [it.old, it.new]);
+        let unwrapped = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+        let changelog = unwrapped(&changelog);
+        let missing = texts.filter(|text| !changelog.contains(&format!("`{}`", unwrapped(text))));
+        assert_eq!(Vec::from_iter(missing), [""; 0]);
     }
-    Ok(())
 }

@@ -1,54 +1,53 @@
-//! Checks that programs of the supported earlier releases keep working.
-//!
-//! `tools`, `derives` and `rust` compare the protocol and the clients, `kubernetes` the CRDs and charts, and `member`
-//! what a running member publishes. None of them sees behaviour, so `manual` also runs each release's examples, and
-//! `clients` its tests.
+//! Compares this checkout with the baseline: the protobuf wire format, the `crds`, the examples of its `manual`, and
+//! its `clients`.
 
 mod clients;
-mod derives;
-mod kubernetes;
+mod crds;
+mod driver;
 mod manual;
-pub mod member;
-mod rust;
-mod tools;
 
-use crate::build::baseline;
-use crate::build::cargo::{NODE, compile};
-use crate::checks::nextest;
-use crate::process::output;
-use anyhow::{Result, ensure};
+use crate::build::cargo::workspace;
+use crate::build::{baseline, tools};
+use crate::process::{output, program};
+use anyhow::{Context, Result};
 pub use clients::check as check_clients;
-pub use manual::check as check_manuals;
-pub use rust::check as check_crates;
+pub use manual::check as check_manual;
+use std::fs;
+use std::path::Path;
+
+const PROTOS: &str = "node/proto";
+/// The names of messages are not on the wire, but buf compares them. So it gets the baseline's under today's names.
+const RENAMED: [(&str, &str); 2] = [
+    ("QueueRules", "QueueSettings"),
+    ("GroupLimits", "GroupSettings"),
+];
 
 pub async fn check() -> Result<()> {
-    let mut problems = Vec::new();
-    let mut note = |what: String, result: Result<()>| {
-        problems.extend(result.err().map(|error| format!("{what}: {error:#}")));
-    };
-    let today = member::Surface::of(&compile(&[NODE]).await?.join(NODE)).await?;
-    note("HTTP".into(), today.compare_http().await);
-    for release in baseline::ALL {
-        let old = release.source().await?;
-        for (surface, result) in [
-            ("protobuf", tools::protobuf(&old).await),
-            ("Rust messages", derives::compare(&old)),
-            ("Python", tools::python(&old).await),
-            ("Go", tools::go_module(&old).await),
-            ("CRDs", kubernetes::crds(&old)),
-            ("Helm values", kubernetes::helm_values(&old)),
-            ("metrics", today.compare_metrics(&old)),
-        ] {
-            note(format!("{surface} of {:.8}", release.commit), result);
-        }
+    let old = baseline::source().await?;
+    protobuf(&old)
+        .await
+        .context("the wire format has changed")?;
+    crds::compare(&old).context("the CRDs have changed")
+}
+
+async fn protobuf(old: &Path) -> Result<()> {
+    let copy = tempfile::tempdir()?;
+    output(
+        program("cp", ["-rT"])
+            .arg(old.join(PROTOS))
+            .arg(copy.path()),
+    )
+    .await?;
+    for file in fs::read_dir(copy.path().join("taskstore/v1"))? {
+        let file = file?.path();
+        let rename = |text: String, &(old, new): &(&str, &str)| text.replace(old, new);
+        fs::write(
+            &file,
+            RENAMED.iter().fold(fs::read_to_string(&file)?, rename),
+        )?;
     }
-    note("the Python scripts".into(), tools::lint_scripts().await);
-    let mut flags = nextest::tests(&["--lib", "--filterset=test(released_flag)"]).await?;
-    note("CLI flags".into(), output(&mut flags).await.map(drop));
-    ensure!(
-        problems.is_empty(),
-        "these have changed:\n{}",
-        problems.join("\n")
-    );
-    Ok(())
+    let config = r#"--config={"version": "v2", "breaking": {"use": ["WIRE"]}}"#;
+    let mut buf = program(tools::buf().await?, ["breaking", config, "--against"]);
+    buf.arg(copy.path()).current_dir(workspace().join(PROTOS));
+    output(&mut buf).await.map(drop)
 }

@@ -136,8 +136,8 @@ async fn await_size(
 /// Completes every task, and returns their numbers.
 async fn drain(queue: Queue, tasks: u64) -> Result<BTreeSet<u64>> {
     // Completed tasks count as data while they are retained.
-    let rules = v1::QueueRules {
-        keep_ms: 60_000,
+    let rules = v1::QueueSettings {
+        retention_ms: 60_000,
         ..Default::default()
     };
     let (namespace, name) = (queue.namespace.clone(), queue.name.clone());
@@ -146,7 +146,7 @@ async fn drain(queue: Queue, tasks: u64) -> Result<BTreeSet<u64>> {
         .set_queue(v1::SetQueueRequest {
             namespace,
             queue: name,
-            rules: Some(rules),
+            settings: Some(rules),
         })
         .await?;
     let work = async || {
@@ -154,7 +154,7 @@ async fn drain(queue: Queue, tasks: u64) -> Result<BTreeSet<u64>> {
         loop {
             let claimed = queue
                 .claim(v1::ClaimRequest {
-                    tasks_max: 100,
+                    max_tasks: 100,
                     ..Default::default()
                 })
                 .await?;

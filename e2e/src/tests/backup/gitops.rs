@@ -11,11 +11,12 @@ use crate::tests::support::load::{Ledger, Load};
 use anyhow::{Context, Result, ensure};
 use crds::conditions::message;
 use crds::names::label;
-use crds::{ConditionType, Reason, TaskStoreCluster};
+use crds::{ConditionType, Reason, TaskStoreBackupStatus, TaskStoreCluster};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 use taskstore_api::v1;
 use tempfile::TempDir;
@@ -45,6 +46,11 @@ impl<'a> Git<'a> {
         spec["backup"]["destination"]["url"] = json!(format!("s3://{name}"));
         spec["backup"]["whenRecreated"] = json!("Restore");
         Ok(Self { test, spec, bucket })
+    }
+
+    /// The directory that holds the bucket's objects.
+    pub fn bucket(&self) -> &Path {
+        self.bucket.path()
     }
 
     async fn send(&self, verb: &[&str]) -> Result<Store> {
@@ -95,6 +101,28 @@ impl<'a> Git<'a> {
             .kubectl(&["create", "namespace", namespace])
             .await
             .map(drop)
+    }
+
+    /// Starts a store of one member, backs it up with some tasks, and loses its namespace.
+    pub async fn back_up_and_lose(&self) -> Result<TaskStoreBackupStatus> {
+        let store = self.sync().await?;
+        store.ready(1, READY_TIMEOUT).await?;
+        Load::check_serves(&store, "load", 10).await?;
+        let (_, backup) = take_backup(&store, "last").await?;
+        self.lose_namespace().await?;
+        Ok(backup)
+    }
+
+    /// Creates the store from a backup and the current manifest.
+    pub async fn restore(&self, backup: TaskStoreBackupStatus) -> Result<Store> {
+        let test = self.test;
+        bucket::secret(&test.cluster, &test.namespace).await?;
+        let source =
+            json!({"bucket": {"destination": backup.destination, "lineage": backup.lineage}});
+        let restore = json!({"source": source, "cluster": {"name": STORE, "spec": self.spec}});
+        let store = apply(test, "TaskStoreRestore", STORE, restore).await?;
+        wait(test, &store, "--for=jsonpath={.status.phase}=Completed").await?;
+        Ok(store)
     }
 
     pub async fn delete_cluster(&self, cascade: &str) -> Result<()> {
@@ -263,16 +291,8 @@ pub async fn restored_then_synced(test: TestContext) -> Result<()> {
     let mut git = Git::new(&test, 1).await?;
     let without_suspend = git.spec.clone();
     git.spec["backup"]["suspend"] = json!(true);
-    let store = git.sync().await?;
-    store.ready(1, READY_TIMEOUT).await?;
-    Load::check_serves(&store, "load", 10).await?;
-    let (_, backup) = take_backup(&store, "last").await?;
-    git.lose_namespace().await?;
-    bucket::secret(&test.cluster, &test.namespace).await?;
-    let source = json!({"bucket": {"destination": backup.destination, "lineage": backup.lineage}});
-    let restore = json!({"source": source, "cluster": {"name": STORE, "spec": git.spec}});
-    let store = apply(&test, "TaskStoreRestore", STORE, restore).await?;
-    wait(&test, &store, "--for=jsonpath={.status.phase}=Completed").await?;
+    let backup = git.back_up_and_lose().await?;
+    git.restore(backup).await?;
 
     git.sync().await?;
     git.spec = without_suspend;

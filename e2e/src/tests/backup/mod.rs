@@ -1,6 +1,7 @@
 //! Backups and restores.
 
 pub mod autoscaling;
+pub mod defaults;
 pub mod destination_check;
 pub mod gitops;
 pub mod in_place;

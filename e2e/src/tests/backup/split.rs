@@ -28,7 +28,8 @@ pub async fn under_load(test: TestContext) -> Result<()> {
 
     let new = create_split(&test, &old, "new", PATTERN, "Never").await?;
     wait(&test, &new, "--for=condition=TakeoverReady").await?;
-    let moving = Load::start_at(&both(&old, &new).await?, MOVING).await?;
+    new.copy_token(&old).await?;
+    let moving = Load::start_at(&old, &both(&old, &new).await?, MOVING).await?;
     let mut staying = Vec::new();
     for namespace in STAYING {
         staying.push(Load::start(&old, namespace).await?);

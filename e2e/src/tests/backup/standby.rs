@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust};
+use taskstore_api::{Endpoints, Pem, Trust};
 
 const STORE: &str = "store";
 
@@ -73,7 +73,8 @@ async fn upgrade_and_revert(test: &TestContext, west: &TestContext) -> Result<()
     let west = Site::open(west, &spec).await?;
     west.follow(&east).await?;
     let ca_file = tempfile::NamedTempFile::new()?;
-    let load = Load::start_at(&endpoints(ca_file.path(), [&east, &west]).await?, "upgrade").await?;
+    let endpoints = endpoints(ca_file.path(), [&east, &west]).await?;
+    let load = Load::start_at(&east.store, &endpoints, "upgrade").await?;
 
     east.store
         .patch(&json!({"image": next.reference, "featureLevel": held}).to_string())
@@ -121,7 +122,7 @@ async fn switch_and_fail_over(test: &TestContext, west: &TestContext) -> Result<
 
     let ca_file = tempfile::NamedTempFile::new()?;
     let endpoints = endpoints(ca_file.path(), [&east, &west]).await?;
-    let load = Load::start_at(&endpoints, "switchover").await?;
+    let load = Load::start_at(&east.store, &endpoints, "switchover").await?;
     for (old, new) in [(&east, &west), (&west, &east)] {
         load.await_creates(100).await?;
         load.take_gap_ms();
@@ -140,7 +141,7 @@ async fn switch_and_fail_over(test: &TestContext, west: &TestContext) -> Result<
 
 /// Fails over from a frozen primary, which must seal itself when it thaws.
 async fn fail_over(old: &Site, new: &Site, endpoints: &Endpoints) -> Result<()> {
-    let load = Load::start_at(endpoints, "before").await?;
+    let load = Load::start_at(&old.store, endpoints, "before").await?;
     load.await_creates(1_000).await?;
     let stale = old
         .store
@@ -154,10 +155,14 @@ async fn fail_over(old: &Site, new: &Site, endpoints: &Endpoints) -> Result<()> 
     let start = Instant::now();
     let restored = new.promote("Failover").await?;
     new.test.measure_since("failover_to_serving_seconds", start);
-    let client = TaskStoreClient::connect(endpoints)?.with_deadline(READY_TIMEOUT);
+    let client = old
+        .store
+        .client_at(endpoints)
+        .await?
+        .with_deadline(READY_TIMEOUT);
     check_until(&new.test, "failover", &ledger, &client, &restored).await?;
 
-    let load = Load::start_at(endpoints, "after").await?;
+    let load = Load::start_at(&old.store, endpoints, "after").await?;
     drop(frozen);
     for client in stale {
         let client = client.with_deadline(Duration::from_secs(3));
@@ -239,7 +244,8 @@ impl Site {
         let spec =
             json!({"source": {"follow": follow}, "cluster": {"name": STORE, "spec": self.spec}});
         apply(&self.test, "TaskStoreRestore", STORE, spec).await?;
-        wait(&self.test, &self.store, "--for=condition=TakeoverReady").await
+        wait(&self.test, &self.store, "--for=condition=TakeoverReady").await?;
+        self.store.copy_token(&primary.store).await
     }
 
     async fn promote(&self, how: &str) -> Result<Restored> {

@@ -22,7 +22,7 @@ const SHOW_EVERY: Duration = Duration::from_secs(5);
 /// `cargo demo --app-pods`.
 pub async fn demo(test: TestContext) -> Result<()> {
     keda::with_cleanup(&test, async |controllers| {
-        keda::start(&test, controllers, None).await?;
+        keda::start(&test, controllers).await?;
         test.apply_all(&objects(&test).await?).await?;
         follow_backlog(&test).await
     })
@@ -31,7 +31,7 @@ pub async fn demo(test: TestContext) -> Result<()> {
 
 pub async fn deployed_by_argo_cd(test: TestContext) -> Result<()> {
     keda::with_cleanup(&test, async |controllers| {
-        keda::start(&test, controllers, None).await?;
+        keda::start(&test, controllers).await?;
         argo_cd::start(controllers).await?;
         let (home, repository) = (&controllers.home, Repository::new(controllers.dir()).await?);
         let revision = repository
@@ -70,13 +70,14 @@ pub async fn deployed_by_argo_cd(test: TestContext) -> Result<()> {
     .await
 }
 
-async fn objects(test: &TestContext) -> Result<[Value; 2]> {
+async fn objects(test: &TestContext) -> Result<[Value; 3]> {
     let mut scaled = example(test, "autoscalers/keda.yaml", "sidecar.md")?;
     scaled["spec"]["maxReplicaCount"] = json!(PODS_MAX);
     // By default, the HPA follows its highest recommendation of the last five minutes.
     scaled["spec"]["advanced"]["horizontalPodAutoscalerConfig"]["behavior"] =
         json!({"scaleDown": {"stabilizationWindowSeconds": 0}});
     Ok([
+        example(test, "autoscalers/keda-authentication.yaml", "sidecar.md")?,
         mailer::cluster(&images::product().await?.node.reference),
         scaled,
     ])

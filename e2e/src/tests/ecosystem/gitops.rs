@@ -205,7 +205,7 @@ async fn check_queues(store: &Store) -> Result<()> {
         .get_queue(v1::GetQueueRequest { namespace, queue })
         .await?;
     ensure!(
-        queue.rules.is_some_and(|it| it.running_max == 10),
+        queue.settings.is_some_and(|it| it.max_concurrency == 10),
         "{queue:?}"
     );
     Ok(())

@@ -1,4 +1,4 @@
-//! KEDA scales workers from zero with the backlog and back: first as the manual's example does, then with a token.
+//! KEDA scales workers from zero with the backlog and back, as in the manual's example.
 
 use super::controllers::Controllers;
 use super::manual::manifest;
@@ -45,53 +45,16 @@ pub async fn with_cleanup(
 }
 
 async fn scale(test: &TestContext, controllers: &mut Controllers) -> Result<()> {
-    let mut store = test.ready_store("demo", 1).await?;
-    start(test, controllers, Some(store.ca_pem().await?)).await?;
+    let store = test.ready_store("demo", 1).await?;
+    start(test, controllers).await?;
     let mut scaled = manifest(test, "queues.md", "kind: ScaledObject")?;
     scaled["spec"]["pollingInterval"] = json!(1);
     scaled["spec"]["cooldownPeriod"] = json!(COOLDOWN.as_secs());
     // By default, the HPA follows its highest recommendation of the last five minutes, even that of the first round.
     scaled["spec"]["advanced"]["horizontalPodAutoscalerConfig"]["behavior"] =
         json!({"scaleDown": {"stabilizationWindowSeconds": 0}});
-    test.apply_all(&[workers(), scaled.clone()]).await?;
-    up_and_down(test, &store).await?;
-
-    let [keda, own] = ["k", "o"].map(|it| it.repeat(40));
-    let tokens = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tokens"}, "stringData": {"keda": keda, "own": own}});
-    test.apply_all(&[
-        tokens,
-        manifest(test, "queues.md", "kind: TriggerAuthentication")?,
-    ])
-    .await?;
-    let rules = json!([
-        {"to": [{"token": "keda"}], "may": ["Monitor"], "queues": ["mail"]},
-        {"to": [{"token": "own"}], "may": ["Create", "Work"]},
-    ]);
-    store
-        .patch(&json!({"access": {"tokensSecretName": "tokens", "rules": rules}}).to_string())
-        .await?;
-    store.rolled_out(1, READY_TIMEOUT).await?;
-    test.kubectl(&[
-        "wait",
-        "taskstorecluster/demo",
-        "--for=condition=AccessReady",
-        KUBECTL_TIMEOUT,
-    ])
-    .await?;
-    for trigger in scaled["spec"]["triggers"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-    {
-        trigger["authenticationRef"] = json!({"name": "demo"});
-        trigger["metadata"]["authMode"] = json!("bearer");
-        trigger["metadata"]["unsafeSsl"] = json!("false");
-    }
-    test.apply_all(&[scaled]).await?;
-    fs::write(
-        store.token_file.insert(controllers.dir().join("token")),
-        own,
-    )?;
+    let authentication = manifest(test, "queues.md", "kind: TriggerAuthentication")?;
+    test.apply_all(&[workers(), authentication, scaled]).await?;
     up_and_down(test, &store).await
 }
 
@@ -134,7 +97,7 @@ async fn up_and_down(test: &TestContext, store: &Store) -> Result<()> {
         .await?;
     let claimed = queue
         .claim(v1::ClaimRequest {
-            tasks_max: 80,
+            max_tasks: 80,
             ..Default::default()
         })
         .await?;
@@ -149,11 +112,8 @@ async fn up_and_down(test: &TestContext, store: &Store) -> Result<()> {
         .await
 }
 
-pub async fn start(
-    test: &TestContext,
-    controllers: &mut Controllers,
-    trusted: Option<String>,
-) -> Result<()> {
+/// Also creates the Secret `keda-client` of the manual.
+pub async fn start(test: &TestContext, controllers: &mut Controllers) -> Result<()> {
     let binaries = controllers.install(&KEDA).await?;
     let (home, dir) = (controllers.home.clone(), controllers.dir().to_owned());
     // One certificate secures the adapter's port, and both ends of its connection to the operator.
@@ -165,10 +125,10 @@ pub async fn start(
     ] {
         fs::write(dir.join(file), pem)?;
     }
-    fs::create_dir(dir.join("trusted"))?;
-    if let Some(pem) = trusted {
-        fs::write(dir.join("trusted/ca.crt"), pem)?;
-    }
+    let unused = rcgen::generate_simple_self_signed(["keda".to_owned()])?;
+    let pair = json!({"tls.crt": unused.cert.pem(), "tls.key": unused.signing_key.serialize_pem()});
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keda-client"}, "stringData": pair});
+    test.apply_all(&[secret]).await?;
     let [grpc, https, metrics] = ports::reserve()?;
     let environment = [
         ("WATCH_NAMESPACE", test.namespace.as_str()),
@@ -177,7 +137,7 @@ pub async fn start(
     ];
     let (dir, config) = (dir.display(), kubeconfig().display().to_string());
     let operator = format!(
-        "--cert-dir {dir} --ca-dir {dir}/trusted --metrics-service-bind-address 127.0.0.1:{grpc} \
+        "--cert-dir {dir} --metrics-service-bind-address 127.0.0.1:{grpc} \
          --metrics-bind-address 0 --health-probe-bind-address 0"
     );
     let adapter = format!(

@@ -36,7 +36,7 @@ pub async fn full_on_one_member(test: TestContext) -> Result<()> {
     let claim = v1::ClaimRequest {
         namespace: NAMESPACE.to_owned(),
         queues: vec![QUEUE.to_owned()],
-        tasks_max: TASKS,
+        max_tasks: TASKS,
         ..v1::ClaimRequest::default()
     };
     let claimed = client.claim(claim).await.context("claim")?.tasks;

@@ -111,7 +111,7 @@ impl Backlog {
     async fn drain(mut self) -> Result<()> {
         while let Some(missing) = self.acknowledged.first() {
             let request = v1::ClaimRequest {
-                tasks_max: 8,
+                max_tasks: 8,
                 wait_ms: 60_000,
                 ..Default::default()
             };

@@ -1,7 +1,5 @@
 //! `spec.members`: an app in sidecar mode runs in any number of pods, and its store does not notice.
 
-use crate::build::baseline::LEVEL_9;
-use crate::cluster::install;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
 use crate::release::images;
 use crate::tests::TestContext;
@@ -93,14 +91,18 @@ pub async fn scaled(test: TestContext) -> Result<()> {
     backlog.await_working(6).await
 }
 
-/// The first access rule must not lock out the app pods.
+/// The first access rule of an open store must not lock out the app pods.
 pub async fn authorized(test: TestContext) -> Result<()> {
-    let (mut store, _) = created(&test, |spec| spec["replicas"] = json!(5)).await?;
+    let (mut store, _) = created(&test, |spec| {
+        spec["replicas"] = json!(5);
+        spec["defaultAccess"] = json!("Open");
+    })
+    .await?;
     store.rolled_out(5, READY_TIMEOUT).await?;
     let account = names::service_account(mailer::NAME);
     let rule = json!({"to": [{"serviceAccount": account}], "may": ["Create", "Work", "Read"]});
     store
-        .patch(&json!({"access": {"rules": [rule]}}).to_string())
+        .patch(&json!({"defaultAccess": null, "access": {"rules": [rule]}}).to_string())
         .await?;
     await_reason(&store, ConditionType::AccessReady, Reason::RulesCount).await?;
     let deployment = test.get(DEPLOYMENT).await?;
@@ -160,38 +162,4 @@ pub async fn all_unready(test: TestContext) -> Result<()> {
     is_published(Value::Null).await?;
     backlog.finish().await?;
     load.finish().await.map(drop)
-}
-
-/// Rolls the operator back to a version without `members`: first carelessly, and then as the manual says.
-pub async fn operator_rolled_back(test: TestContext) -> Result<()> {
-    let operator = images::of_operator(&LEVEL_9.operator().await?).await?;
-    test.cluster.load(&operator.archive).await?;
-    let earlier = format!("image.tag={}", operator.tag());
-    let (store, _) = created(&test, |spec| spec["replicas"] = json!(6)).await?;
-    store.rolled_out(6, READY_TIMEOUT).await?;
-    let (load, members) = (
-        Load::start(&store, "load").await?,
-        member_containers(&store).await?,
-    );
-
-    install::with_values(&test.cluster, &earlier, async {
-        await_reason(&store, ConditionType::Progressing, Reason::InvalidSpec).await?;
-        store.ready(3, READY_TIMEOUT).await?;
-        Backlog::open(&store).await?.await_working(6).await
-    })
-    .await?;
-    store.rolled_out(6, READY_TIMEOUT).await?;
-
-    store.patch(r#"{"members": null, "replicas": 3}"#).await?;
-    await_app_pods_gone(&test).await?;
-    install::with_values(&test.cluster, &earlier, async {
-        // Only the earlier operator can observe this generation.
-        store.patch(r#"{"replacement": {"maxPerHour": 2}}"#).await?;
-        store.rolled_out(3, READY_TIMEOUT).await.map(drop)
-    })
-    .await?;
-    load.finish().await?;
-    let now = member_containers(&store).await?;
-    ensure!(now == members, "members went from {members:?} to {now:?}");
-    Ok(())
 }

@@ -23,8 +23,10 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
     let before = identity(store.get().await?).context("no identity")?;
     let volumes = ["get", "persistentvolumeclaims", "-o", "name"];
     let volumes = test.kubectl(&volumes).await?;
-    let ca = format!("secret/{}", names::ca_secret(&store.name));
-    let kept = volumes.lines().chain([ca.as_str()]).map(str::to_owned);
+    let kept = volumes
+        .lines()
+        .map(str::to_owned)
+        .chain(retained_secrets(&store.name));
 
     let start = Instant::now();
     deleted(&test, &store.name, kept.collect()).await?;
@@ -63,14 +65,20 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
     deleted(&test, &store.name, BTreeSet::new()).await
 }
 
+fn retained_secrets(store: &str) -> [String; 2] {
+    [names::ca_secret(store), names::credentials_secret(store)].map(|it| format!("secret/{it}"))
+}
+
 /// Creates a volume that belongs to another store but has this cluster's name.
 async fn left_by_another(test: &TestContext, name: &str) -> Result<String> {
     let other = test.ready_store("other", 1).await?;
     let selector = format!("--selector={}={}", label::CLUSTER, other.name);
     let volume = ["get", "persistentvolumeclaims", &selector, "-o=name"];
     let volume = test.kubectl(&volume).await?.trim().to_owned();
-    let ca = format!("secret/{}", names::ca_secret(&other.name));
-    deleted(test, &other.name, [volume.clone(), ca].into()).await?;
+    let kept = retained_secrets(&other.name)
+        .into_iter()
+        .chain([volume.clone()]);
+    deleted(test, &other.name, kept.collect()).await?;
     let renamed = format!("{}={name}", label::CLUSTER);
     let rename = ["label", "--overwrite", &volume, &renamed];
     test.kubectl(&rename).await?;

@@ -8,7 +8,7 @@ use crds::names::client_service;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::Api;
 use kube::runtime::wait::await_condition;
-use taskstore_api::{Pem, TaskStoreClient, Trust, v1};
+use taskstore_api::{Pem, Trust, v1};
 use tokio::time::timeout;
 
 const HOST: &str = "tasks.example.org";
@@ -37,7 +37,7 @@ pub async fn external_clients(test: TestContext) -> Result<()> {
         server_name: Some(HOST.to_owned()),
         identity: None,
     };
-    let client = TaskStoreClient::connect(&endpoints)?;
+    let client = store.client_at(&endpoints).await?;
     let request = v1::QueueStatsRequest {
         namespace: "any".to_owned(),
         queue: "any".to_owned(),

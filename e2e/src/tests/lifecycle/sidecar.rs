@@ -88,23 +88,24 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
     enable_access_rules(&store).await
 }
 
-/// Enables access rules, which gives each pod a token. The app and init containers must keep working.
+/// Replaces the default access with a narrower rule, which restarts nothing. The app and init containers must keep
+/// working.
 async fn enable_access_rules(store: &Store) -> Result<()> {
     let account = names::service_account(&store.name);
     let rule = json!({
         "to": [{"serviceAccount": account}], "may": ["Create", "Work", "Read"],
         "namespaces": ["apps", "bench"],
     });
+    let (members, voters) = (members(store).await?, membership(store).await?);
     store
         .patch(&json!({"access": {"rules": [rule]}}).to_string())
         .await?;
-    for reason in [Reason::RulesWaitForPods, Reason::RulesCount] {
-        let is_reported = |cluster: &_| has_reason(cluster, ConditionType::AccessReady, reason);
-        store
-            .until(reason.as_str(), READY_TIMEOUT, is_reported)
-            .await?;
-    }
-    expect_rejection(&store.client().await?, "TOKEN_MISSING").await?;
+    let applies = |it: &_| has_reason(it, ConditionType::AccessReady, Reason::RulesCount);
+    store
+        .until("the rule applies", READY_TIMEOUT, applies)
+        .await?;
+    expect_rejection(&store.stranger().await?, "TOKEN_MISSING").await?;
+    check_untouched(store, &members, &voters, "the access rules changed").await?;
     store.healed(3, READY_TIMEOUT).await?;
     store.delete_pod(&store.leader().await?).await?;
     store.healed(3, READY_TIMEOUT).await.map(drop)
@@ -135,7 +136,7 @@ fn template(init_image: &str, image: &str) -> Value {
         "containers": [{
             "name": APP, "image": image,
             "args": [
-                "bench", "--existing", "--rows=cycle", "--clients=1", "--payload-bytes=64",
+                "bench", "--existing", "--scenarios=cycle", "--clients=1", "--payload-bytes=64",
                 "--seconds=86400", "--dir=/scratch",
             ],
             "resources": resources,

@@ -143,7 +143,7 @@ async fn changes(team: &TestContext, billing: &Billing, first: &Value) -> Result
     );
     ensure!(invoices.paused, "the manual pause has ended");
     ensure!(invoices.stats.unwrap_or_default().available == 1);
-    ensure!(!mail.paused && mail.rules.unwrap_or_default() == Default::default());
+    ensure!(!mail.paused && mail.settings.unwrap_or_default() == Default::default());
     ensure!(billing.schedule("hourly").await?.is_none());
     ensure!(
         billing.rules("other").await?.0 == 7 && billing.schedule("of-the-app").await?.is_some()
@@ -222,6 +222,16 @@ async fn recovery(git: &Git<'_>, team: &TestContext, lost: &Store, first: &Value
     ensure!(
         billing.rules("invoices").await?.0 == 30 && billing.schedule("nightly").await?.is_none()
     );
+    deletion(team, &billing, first).await
+}
+
+/// A deleted resource leaves its queues as they are, and no schedule that still creates tasks.
+async fn deletion(team: &TestContext, billing: &Billing, first: &Value) -> Result<()> {
+    apply(team, first, Reason::Applied).await?;
+    team.kubectl(&["delete", "taskstorenamespace", NAME, KUBECTL_TIMEOUT])
+        .await?;
+    ensure!(billing.is_paused("nightly").await? && !billing.is_paused("of-the-app").await?);
+    ensure!(billing.rules("invoices").await?.0 == 10);
     Ok(())
 }
 
@@ -288,14 +298,22 @@ impl Billing {
 
     /// Returns the concurrency limit, and the retention in milliseconds.
     async fn rules(&self, queue: &str) -> Result<(u32, u64)> {
-        let rules = self.queue(queue).await?.rules.unwrap_or_default();
-        Ok((rules.running_max, rules.keep_ms))
+        let rules = self.queue(queue).await?.settings.unwrap_or_default();
+        Ok((rules.max_concurrency, rules.retention_ms))
     }
 
     async fn set_concurrency(&self, queue: &str, max: u32) -> Result<()> {
-        let (namespace, queue) = (NAME.into(), queue.into());
-        let get = v1::GetQueueRequest { namespace, queue };
-        self.0.update_queue(get, |it| it.running_max = max).await?;
+        let settings = v1::QueueSettings {
+            max_concurrency: max,
+            ..Default::default()
+        };
+        let request = v1::UpdateQueueRequest {
+            namespace: NAME.into(),
+            queue: queue.into(),
+            settings: Some(settings),
+            reset: Vec::new(),
+        };
+        self.0.update_queue(request).await?;
         Ok(())
     }
 

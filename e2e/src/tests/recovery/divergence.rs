@@ -82,12 +82,11 @@ pub async fn planted(test: TestContext) -> Result<()> {
     store.healed(3, READY_TIMEOUT).await.map(drop)
 }
 
-/// A rolling update under load, from the last release without recent hashes. It is paused once, because only an idle
-/// store lets the two versions be compared.
+/// A rolling update under load, from the last release. It is paused once, so that the two versions are compared.
 pub async fn none_in_an_upgrade(test: TestContext) -> Result<()> {
-    let earlier = images::of_member(&baseline::LEVEL_9.binary().await?).await?;
+    let released = images::of_member(&baseline::binary().await?).await?;
     let current = images::product().await?.node;
-    let store = with_image(&test, &earlier, 3).await?;
+    let store = with_image(&test, &released, 3).await?;
     let history = History::start(&store).await?;
     let load = Load::start(&store, "before").await?;
     load.await_creates(500).await?;

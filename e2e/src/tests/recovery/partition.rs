@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
 use crds::names::CLIENT_PORT;
 use crds::status::MemberStatus;
+use std::path::PathBuf;
 use std::time::Duration;
 use taskstore_api::{CallError, Endpoints, TaskStoreClient, v1};
 
@@ -83,6 +84,7 @@ async fn recover_during_partition(
 pub struct Partition {
     pub nodes: Vec<&'static Node>,
     endpoints: Endpoints,
+    token_file: PathBuf,
 }
 
 impl Partition {
@@ -98,6 +100,7 @@ impl Partition {
         Ok(Self {
             nodes: nodes(members)?,
             endpoints,
+            token_file: store.current_token_file().await?,
         })
     }
 
@@ -154,9 +157,9 @@ impl Partition {
 
     /// Creates and claims a task inside the partition, with a client that has seen `incarnation` (0 for none).
     async fn hold(&self, incarnation: u16, deadline: Duration) -> Result<v1::ClaimedTask> {
-        let endpoints = self.endpoints.clone();
+        let (endpoints, token_file) = (self.endpoints.clone(), self.token_file.clone());
         local::on_node(self.nodes[0], move || async move {
-            let client = TaskStoreClient::connect(&endpoints)?;
+            let client = TaskStoreClient::connect(&endpoints)?.with_token_file(token_file);
             hold(&client.with_incarnation(incarnation).with_deadline(deadline)).await
         })
         .await

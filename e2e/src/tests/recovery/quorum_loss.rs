@@ -283,7 +283,7 @@ pub async fn check_held(client: &TaskStoreClient, held: &v1::ClaimedTask) -> Res
     let again = claim(client).await?;
     let task = again.task.clone().context("a claim without its task")?;
     ensure!(
-        again.lease_token > held.lease_token && task.attempts == 1 && task.abandonments == 0,
+        again.lease_token > held.lease_token && task.attempts == 1 && task.lease_expirations == 0,
         "claimed again under {} after {}: {task:?}",
         again.lease_token,
         held.lease_token

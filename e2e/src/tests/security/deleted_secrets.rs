@@ -1,5 +1,5 @@
 //! The operator's Secrets and CA ConfigMap are deleted. All are recreated, including the CA key, and clients notice
-//! nothing.
+//! nothing. The credentials Secret stays, because deleting it replaces the tokens.
 
 use crate::cluster::store::{READY_TIMEOUT, Store, kill_operator};
 use crate::tests::TestContext;
@@ -61,7 +61,9 @@ async fn managed_objects(test: &TestContext, store: &Store) -> Result<BTreeSet<S
     let ours = format!("--selector={}={}", label::CLUSTER, store.name);
     let found = ["get", "secrets,configmaps", &ours, "--output=name"];
     let found = test.kubectl(&found).await?;
-    Ok(found.lines().map(str::to_owned).collect())
+    let credentials = names::credentials_secret(&store.name);
+    let found = found.lines().filter(|it| !it.ends_with(&credentials));
+    Ok(found.map(str::to_owned).collect())
 }
 
 async fn delete(test: &TestContext, objects: &BTreeSet<String>) -> Result<()> {

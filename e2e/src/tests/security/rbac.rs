@@ -4,14 +4,13 @@
 use super::ca_rotation::containers;
 use crate::cluster::metrics;
 use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
-use crate::release::images;
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
+use crate::tests::support::pods::{client_pod, run_to_end};
+use crate::tests::support::poll::poll;
 use anyhow::{Context, Result, ensure};
 use crds::names::{self, CLIENT_PORT};
 use crds::{ConditionType, Reason, TaskStoreCluster};
-use k8s_openapi::api::core::v1::Pod;
-use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -56,7 +55,8 @@ pub async fn service_accounts(test: TestContext) -> Result<()> {
     };
     expect_rejection(&client("web", "https://other").await?, "TOKEN_INVALID").await?;
     expect_rejection(&client("web", &own).await?, "NOT_ALLOWED").await?;
-    expect_rejection(&store.client().await?, "TOKEN_MISSING").await?;
+    expect_rejection(&store.stranger().await?, "TOKEN_MISSING").await?;
+    expect_rejection(&store.client().await?, "NOT_ALLOWED").await?;
     // This token has the claims of an account that may work, and the signature of another account's token.
     let read = async |account| {
         let file = token_file(&test, dir.path(), account, &own).await?;
@@ -94,14 +94,10 @@ pub async fn service_accounts(test: TestContext) -> Result<()> {
     test.measure_since("access_taken_away_seconds", start);
 
     store.patch(r#"{"access": null}"#).await?;
-    let stranger = store.client().await?;
-    let opened = async {
-        while stranger.claim(claim(0)).await.is_err() {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    };
-    let opened = timeout(READY_TIMEOUT, opened).await;
-    opened.context("authorization was not disabled")?;
+    let default = store.client().await?;
+    let claims = || async { Ok(default.claim(claim(0)).await.map(drop)?) };
+    poll("the default token may work", READY_TIMEOUT, claims).await?;
+    expect_rejection(&store.stranger().await?, "TOKEN_MISSING").await?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
     Ok(())
@@ -118,52 +114,18 @@ pub fn audience(store: &Store) -> String {
 
 /// Creates a task from a pod of this account. Returns the pod's last phase, and what it has printed.
 async fn create_from_pod(store: &Store, account: &str) -> Result<(String, String)> {
-    let image = images::product().await?.node.reference.clone();
     let host = names::client_host(&store.name, &store.namespace);
     let token = json!({"audience": audience(store), "path": "token", "expirationSeconds": 600});
     let ca = json!({"name": names::ca_config_map(&store.name)});
-    let pod = json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": account},
-        "spec": {
-            "serviceAccountName": account,
-            "automountServiceAccountToken": false,
-            "restartPolicy": "Never",
-            "securityContext": {
-                "runAsNonRoot": true, "runAsUser": 10001, "fsGroup": 10001,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-            "containers": [{
-                "name": "app", "image": image,
-                "args": ["task", "create", QUEUE, "--id", account],
-                "env": [
-                    {"name": "TASKSTORE_ENDPOINTS", "value": format!("{host}:{CLIENT_PORT}")},
-                    {"name": "TASKSTORE_CA_FILE", "value": format!("{TOKEN_DIR}/ca.crt")},
-                ],
-                "volumeMounts": [{"name": "taskstore", "mountPath": TOKEN_DIR}],
-                "securityContext": {
-                    "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
-                },
-            }],
-            "volumes": [{"name": "taskstore", "projected": {"sources": [
-                {"serviceAccountToken": token}, {"configMap": ca},
-            ]}}],
-        },
-    });
-    let phase = |pod: Option<&Pod>| pod.and_then(|pod| pod.status.as_ref()?.phase.clone());
-    let has_ended = |pod: Option<&Pod>| {
-        phase(pod).is_some_and(|phase| ["Succeeded", "Failed"].contains(&phase.as_str()))
-    };
-    let pods = store.pods_api();
-    pods.create(&Default::default(), &serde_json::from_value(pod)?)
-        .await?;
-    let ended = timeout(
-        READY_TIMEOUT,
-        await_condition(pods.clone(), account, has_ended),
-    )
-    .await;
-    let ended = ended.with_context(|| format!("the pod {account} did not terminate"))??;
-    let reported = pods.logs(account, &Default::default()).await?;
-    Ok((phase(ended.as_ref()).unwrap_or_default(), reported))
+    let sources = json!([{"serviceAccountToken": token}, {"configMap": ca}]);
+    let volume = json!({"name": "taskstore", "projected": {"sources": sources}});
+    let mut pod = client_pod(account, &["task", "create", QUEUE, "--id", account], volume).await?;
+    pod["spec"]["serviceAccountName"] = json!(account);
+    pod["spec"]["containers"][0]["env"] = json!([
+        {"name": "TASKSTORE_ENDPOINTS", "value": format!("{host}:{CLIENT_PORT}")},
+        {"name": "TASKSTORE_CA_FILE", "value": format!("{TOKEN_DIR}/ca.crt")},
+    ]);
+    run_to_end(&store.pods_api(), pod).await
 }
 
 /// Returns a file with a token of this account for this audience.
@@ -211,7 +173,7 @@ pub fn claim(wait_ms: u64) -> v1::ClaimRequest {
     v1::ClaimRequest {
         namespace: "default".to_owned(),
         queues: vec![QUEUE.to_owned()],
-        tasks_max: 1,
+        max_tasks: 1,
         wait_ms,
         ..Default::default()
     }

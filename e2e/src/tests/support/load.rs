@@ -51,11 +51,7 @@ impl Load {
     /// Starts the load and waits for the first acknowledged task. `namespace` is a store namespace, which separates the
     /// loads of one test.
     pub async fn start(store: &Store, namespace: &str) -> Result<Self> {
-        let mut clients = Vec::new();
-        for _ in 0..CLIENTS {
-            clients.push(store.client().await?);
-        }
-        Self::run(clients, namespace).await
+        Self::start_at(store, &store.endpoints().await?, namespace).await
     }
 
     /// Runs a load until this many tasks are acknowledged, and checks its results.
@@ -65,13 +61,12 @@ impl Load {
         load.finish().await.map(drop)
     }
 
-    /// Like `start`, for addresses that may belong to several stores.
-    pub async fn start_at(endpoints: &Endpoints, namespace: &str) -> Result<Self> {
-        let clients = (0..CLIENTS).map(|_| TaskStoreClient::connect(endpoints));
-        Self::run(clients.collect::<Result<_, _>>()?, namespace).await
-    }
-
-    async fn run(clients: Vec<TaskStoreClient>, namespace: &str) -> Result<Self> {
+    /// Like `start`, for addresses that may also belong to other stores with the same token.
+    pub async fn start_at(store: &Store, endpoints: &Endpoints, namespace: &str) -> Result<Self> {
+        let mut clients = Vec::new();
+        for _ in 0..CLIENTS {
+            clients.push(store.client_at(endpoints).await?);
+        }
         let clients = clients.into_iter();
         let queues = clients.map(|client| queue(client.with_deadline(CALL_DEADLINE), namespace));
         let mut queues: Vec<Queue> = queues.collect();

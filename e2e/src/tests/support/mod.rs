@@ -6,4 +6,5 @@ pub mod history;
 pub mod load;
 pub mod mailer;
 pub mod offline;
+pub mod pods;
 pub mod poll;

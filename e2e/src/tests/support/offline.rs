@@ -33,7 +33,7 @@ pub async fn check_same_state(
 /// Runs a restore test: the previous backup plus the log must reproduce the newest backup.
 pub async fn check_log_replay(test: &TestContext, of: &Identity) -> Result<()> {
     let cli = OfflineCli::new(test, &of.cluster_id, of.incarnation).await?;
-    let report = cli.run_json(&["backup", "drill"]).await?;
+    let report = cli.run_json(&["backup", "test-restore"]).await?;
     ensure!(
         report["compared"].is_string(),
         "the offline restore test compared nothing: {report}"
@@ -101,7 +101,7 @@ impl OfflineCli {
     }
 
     async fn restore(&self, upto_index: u64) -> Result<Value> {
-        let upto = format!("--upto-index={upto_index}");
+        let upto = format!("--target-index={upto_index}");
         let data = self.dir.path().join("data");
         let data = format!("--data-dir={}", data.display());
         self.run_json(&["restore", &upto, &data]).await

@@ -6,6 +6,7 @@ pub mod restore;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use clap::builder::TypedValueParser;
 use clap::{ArgGroup, Args};
 
 use limits::LOG_BUDGET_BYTES;
@@ -35,6 +36,12 @@ pub struct MemberArgs {
     /// Directory with static tokens, one file per token name. May be missing. Reloaded on change.
     #[arg(long)]
     pub tokens_dir: Option<PathBuf>,
+    /// Kubernetes Secret with the default token. The error for a missing token names it.
+    #[arg(long, env = "TASKSTORE_TOKEN_SECRET", value_name = "NAMESPACE/NAME")]
+    pub token_secret: Option<String>,
+    /// Serve no client while the store has no access rules.
+    #[arg(long, env = "TASKSTORE_REQUIRE_RULES")]
+    pub require_rules: bool,
     /// UID of the TaskStoreCluster that bootstrapped the cluster.
     #[arg(long)]
     pub cluster_id: String,
@@ -111,10 +118,10 @@ pub struct MemberArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct LevelLimit {
-    /// Do not raise the store's feature level above this at startup, so that an older version can still open it.
+    /// Do not raise the store's feature level above this at startup, so that an upgrade can be reverted. At least 10.
     #[arg(long, env = "TASKSTORE_FEATURE_LEVEL", value_name = "LEVEL")]
-    #[arg(value_parser = clap::value_parser!(u32).range(i64::from(Level::FIRST_HELD.0)..))]
-    pub feature_level: Option<u32>,
+    #[arg(value_parser = clap::value_parser!(u32).map(Level).try_map(member::level::served))]
+    pub feature_level: Option<Level>,
 }
 
 /// Port 0 means any free port.
@@ -147,6 +154,8 @@ pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     let mut config = Config::new(args.data_dir, identity, args.name, args.tls_dir);
     config.clients_ca_file = args.clients_ca_file;
     config.tokens_dir = args.tokens_dir;
+    config.token_secret = args.token_secret;
+    config.requires_rules = args.require_rules;
     config.listen = args.listen.listen_ip;
     config.internal = args.listen.listen_ip;
     config.ports = Ports {
@@ -157,7 +166,7 @@ pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     };
     config.log_budget_bytes = args.log_budget_bytes;
     config.memory_limit_bytes = args.memory.memory_limit;
-    config.feature_level = args.level.feature_level.map(Into::into);
+    config.feature_level = args.level.feature_level;
     config.backup_credentials_dir = args.backup_credentials_dir;
     config.shutdown_delay_ms = args.shutdown_delay_ms;
     config.inspect = args.inspect;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use limits::{grown_log_bytes, storage_budget_bytes};
 use member::running::Running;
 use state::State;
-use state::model::{Feature, Resource};
+use state::model::{Level, Resource};
 use storage::files::volume_bytes;
 use storage::log_store::LogDisk;
 use tokio::time::sleep;
@@ -35,8 +35,8 @@ pub async fn run(running: Arc<Running>) {
 
 async fn grow_if_due(running: &Running) -> io::Result<()> {
     let Running { log, store_dir, .. } = running;
-    // The stamp's level is what keeps an earlier version from opening the volume.
-    if !store_dir.stamp().feature_level.has(Feature::GrowingLog) {
+    // The stamp's level is what keeps out a build that cannot read a grown log.
+    if store_dir.stamp().feature_level < Level::FIRST_SERVED {
         return Ok(());
     }
     let (disk, volume_bytes) = (log.disk()?, volume_bytes(store_dir.path())?);

@@ -30,7 +30,7 @@ pub const ENTRIES: u64 = 160;
 pub const SECOND_TERM: u64 = 60;
 /// Index of the entry that raises the feature level to 2. From then on, discarded tasks keep their payloads.
 const SECOND_LEVEL: u64 = 40;
-/// Index of the entry from which on members write checkpoints, and reuse log segments without zeroing them.
+/// Index of the entry from which on members write checkpoints.
 pub const CHECKPOINT_LEVEL: u64 = 64;
 pub const MEMBER: MemberId = MemberId::new(1, 1);
 
@@ -103,7 +103,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
 
 impl History {
     pub fn new() -> History {
-        let mut world = World::new();
+        let mut world = World::before_first_entry(Limits::default());
         let names = BTreeMap::from([(MEMBER, MemberName("m-1".into()))]);
         let alone = Membership::new(vec![BTreeSet::from([MEMBER])], names).unwrap();
         world.state.note_members([MEMBER.0]);
@@ -171,7 +171,7 @@ impl History {
     /// Returns the hash of the state after this entry. Entries that were never agreed on change nothing.
     pub fn hash(&self, last: Option<LogId>) -> u128 {
         match last {
-            None => World::new().state.hash(),
+            None => World::before_first_entry(Limits::default()).state.hash(),
             Some(last) if self.is_agreed(last) => self.hashes[last.index as usize],
             Some(_) => self.hashes[SECOND_TERM as usize - 1],
         }
@@ -180,7 +180,7 @@ impl History {
     /// Returns the hash of the state with which a later incarnation begins, after all entries up to `last` were
     /// applied.
     pub fn hash_rewritten(&self, last: LogId, member_id: MemberId) -> u128 {
-        let mut world = World::new();
+        let mut world = World::before_first_entry(Limits::default());
         world.state.note_members([MEMBER.0]);
         for entry in &self.entries[..=last.index as usize] {
             if let (EntryPayload::Normal(bytes), true) = (&entry.payload, entry.log_id <= last) {

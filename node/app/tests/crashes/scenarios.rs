@@ -110,12 +110,16 @@ async fn probes(rig: &Rig, report: &mut Report) {
 /// Segments are reused, snapshots are taken, and the log is purged up to the older one.
 async fn load(rig: &Rig, report: &mut Report) {
     let mut test = CrashTest::formatted(rig, "load");
-    let recorder = test.watch();
+    test.watch();
     let mut member = test.start().await;
+    let first_file = member.disk.home.path().join("log/segment-0000");
+    let first_sector = || std::fs::read(&first_file).unwrap()[..512].to_vec();
+    let mut first_frame = None;
     let mut next = 0;
     while next < 130 {
         let count = 1 + next % 3;
         member.agree(rig.history.slice(next..next + count)).await;
+        first_frame.get_or_insert_with(first_sector);
         next += count;
         if next % 9 == 0 {
             member.cut().await.unwrap();
@@ -123,11 +127,7 @@ async fn load(rig: &Rig, report: &mut Report) {
         }
     }
     member.stop();
-    let zeroed = recorder.times(Step::NextSegmentSync);
-    assert!(
-        zeroed + 1 >= GEOMETRY.segments as usize,
-        "{zeroed} segments zeroed"
-    );
+    assert_ne!(first_frame, Some(first_sector()), "no segment was reused");
     test.finish(report).await;
 }
 

@@ -68,13 +68,12 @@ mod tests {
     use super::*;
     use crate::standby::markers::SuccessorRecord;
     use state::commands::Command;
-    use state::model::{Feature, Limits};
     use state::testing::records::{put, write};
     use state::testing::{World, name};
 
     /// Checks a split of a store with the namespaces `eu-1` and `us`, after these earlier ones.
     fn verdict(wanted: &[&str], earlier: &[&str]) -> Option<StandbyBlocker> {
-        let mut world = World::at_level(Feature::Takeover.level(), Limits::default());
+        let mut world = World::new();
         for namespace in ["eu-1", "us"] {
             let mut write = write(namespace, Vec::new(), vec![put("k", "v")]);
             write.namespace = name(namespace);

@@ -76,6 +76,7 @@ impl StatusReporter {
                 index: last.index,
             });
             status.wall_time_ms = state.wall_time_ms();
+            status.primary_open = state.access().is_none();
             status.state_hash = format!("{:032x}", state.hash());
         });
     }

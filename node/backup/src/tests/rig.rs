@@ -24,7 +24,7 @@ use crate::retention::RetentionPolicy;
 pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
 use crate::write::{BackupSpec, write};
-use state::model::{Level, NewTask, PayloadFacts};
+use state::model::{Level, Limits, NewTask, PayloadFacts};
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
 use storage::codec;
@@ -106,9 +106,9 @@ pub struct Cut {
 /// Takes a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives
 /// another snapshot.
 pub fn cut(salt: &str, large: usize) -> Cut {
-    let mut world = World::new();
+    let mut world = World::before_first_entry(Limits::default());
     if large > 0 {
-        world = World::of_records();
+        world = World::at_level(2, Limits::default());
         world.done(vec![put(salt, "kept"), acquire("lock", salt, false)]);
         // Tests count the entries from the first task on.
         world.index = 0;
@@ -129,7 +129,7 @@ pub fn cut(salt: &str, large: usize) -> Cut {
 
 /// Takes a snapshot after this entry of `entries::log`, with its time.
 pub fn cut_at(index: u64) -> Cut {
-    let mut world = World::new();
+    let mut world = World::before_first_entry(Limits::default());
     (world.index, world.wall_time_ms) = (index - 1, super::entries::time_at(index));
     world.create("q", vec![task("t")]);
     cut_of(&world, world.state.tables().meta.feature_level)
@@ -137,7 +137,7 @@ pub fn cut_at(index: u64) -> Cut {
 
 /// Takes a snapshot of this feature level, which may be that of a later version.
 pub fn cut_at_level(feature_level: Level) -> Cut {
-    cut_of(&World::new(), feature_level)
+    cut_of(&World::before_first_entry(Limits::default()), feature_level)
 }
 
 fn cut_of(world: &World, feature_level: Level) -> Cut {

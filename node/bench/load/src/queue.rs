@@ -42,18 +42,8 @@ impl Queue {
             tasks,
         };
         let response = self.client.create_batch(request).await.context("create")?;
-        let results = response.results;
-        ensure!(
-            results.len() == count,
-            "{count} creates got {} results",
-            results.len()
-        );
-        for item in results {
-            match item.result {
-                Some(v1::create_result::Result::Created(_)) => {}
-                other => bail!("a task was rejected: {other:?}"),
-            }
-        }
+        let results = response.results.len();
+        ensure!(results == count, "{count} creates got {results} results");
         Ok(())
     }
 

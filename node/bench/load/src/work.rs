@@ -144,7 +144,7 @@ async fn work(
     let mut progress = ledger.progress.subscribe();
     loop {
         let claim = v1::ClaimRequest {
-            tasks_max: pace.claim_tasks,
+            max_tasks: pace.claim_tasks,
             wait_ms: CLAIM_WAIT_MS,
             worker: name.clone(),
             ..Default::default()

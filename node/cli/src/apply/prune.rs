@@ -14,7 +14,7 @@ pub async fn find(store: &Session, desired: &Files, may_resume: bool) -> anyhow:
         let mut extra = Vec::new();
         let read = |page: v1::ListQueuesResponse| {
             let set = page.queues.into_iter();
-            let set = set.filter(|queue| queue.has_rules || queue.paused && may_resume);
+            let set = set.filter(|queue| queue.has_settings || queue.paused && may_resume);
             let set = set.filter(|queue| !desired.contains_key(&queue.queue));
             extra.extend(set.map(|queue| (queue.queue, queue.paused && may_resume)));
         };

@@ -85,7 +85,6 @@ pub enum Action {
         with_log: bool,
     },
     /// Run a restore test, and check that replaying the log over the previous backup reproduces the newest one.
-    #[command(alias = "drill")]
     TestRestore {
         /// Directory for temporary files. Needs space for a snapshot and a member's volume. The default is the system's
         /// temporary directory.
@@ -135,7 +134,7 @@ pub struct Create {
     #[arg(long, default_value = "")]
     pub encryption_keys: String,
     /// Upload rate limit. The default is unlimited.
-    #[arg(long, alias = "bytes-per-second-max", value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES")]
     pub max_bytes_per_second: Option<u64>,
 }
 

@@ -7,8 +7,8 @@ use anyhow::{Context, anyhow, ensure};
 use serde::Deserialize;
 use taskstore_api::v1;
 
-use crate::encoding;
 use limits::TOKEN_CHARS_MIN;
+use settings::yaml;
 use state::model::{AccessRow, parse_access};
 
 #[derive(Deserialize)]
@@ -27,7 +27,7 @@ struct File {
 /// Returns the access rules and the token directory.
 pub fn read(path: &Path) -> anyhow::Result<(Option<AccessRow>, Option<PathBuf>)> {
     let read = || {
-        let file: File = serde_norway::from_str(&encoding::decode(fs::read(path)?)?)?;
+        let file: File = yaml::read(&fs::read(path)?)?;
         let mut rules = file.rules;
         // On Kubernetes, a ServiceAccount's namespace defaults to that of the store.
         for caller in rules.iter_mut().flat_map(|rule| &mut rule.to) {

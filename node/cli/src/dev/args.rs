@@ -17,7 +17,8 @@ pub struct DevArgs {
     /// For tests: use a free port and a temporary data directory, log only errors, and stop when stdin is closed.
     #[arg(long, conflicts_with_all = ["data_dir", "client_port", "health_port"])]
     pub temporary: bool,
-    /// Address to listen on. With the default, the store also listens on ::1.
+    /// Address to listen on. With the default, the store also listens on ::1. Any address but loopback needs --access or
+    /// --open.
     #[arg(long, default_value = "127.0.0.1")]
     pub listen_ip: IpAddr,
     /// Public host name that browsers may use for the web UI, such as tasks.example.com. Repeatable. Not needed for IP
@@ -27,6 +28,9 @@ pub struct DevArgs {
     /// YAML file with access rules (RBAC); see docs/access.md. Without it, authorization is disabled.
     #[arg(long, value_name = "FILE")]
     pub access: Option<PathBuf>,
+    /// Give full access to anyone who can reach --listen-ip.
+    #[arg(long, conflicts_with = "access")]
+    pub open: bool,
     /// YAML file with namespace quotas; see docs/capacity.md. Without it, the store has none.
     #[arg(long, value_name = "FILE")]
     pub quotas: Option<PathBuf>,

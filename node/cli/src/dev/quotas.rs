@@ -7,8 +7,7 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Deserializer};
 use taskstore_api::v1;
 
-use crate::encoding;
-use settings::size;
+use settings::{size, yaml};
 use state::model::Quotas;
 
 #[derive(Deserialize)]
@@ -27,12 +26,12 @@ fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>
 }
 
 pub fn read(path: &Path) -> anyhow::Result<Quotas> {
-    let read = || parse(&encoding::decode(fs::read(path)?)?);
+    let read = || parse(&fs::read(path)?);
     read().with_context(|| path.display().to_string())
 }
 
-fn parse(text: &str) -> anyhow::Result<Quotas> {
-    let quotas: Option<Vec<Quota>> = serde_norway::from_str(text)?;
+fn parse(file: &[u8]) -> anyhow::Result<Quotas> {
+    let quotas: Option<Vec<Quota>> = yaml::read(file)?;
     let quotas = quotas
         .into_iter()
         .flatten()
@@ -83,7 +82,7 @@ mod tests {
         assert_eq!(of("mail"), (Some(32 << 20), Some(1_000)));
         assert_eq!([of("billing"), of("bus")], [(Some(1_024), None); 2]);
         assert_eq!(of("billing-eu"), (None, None));
-        assert_eq!(parse("# none yet").unwrap(), Quotas::default());
+        assert_eq!(parse(b"# none yet").unwrap(), Quotas::default());
     }
 
     #[test]
@@ -113,7 +112,7 @@ mod tests {
                 "at most 256 patterns",
             ),
         ] {
-            let error = format!("{:#}", parse(text).unwrap_err());
+            let error = format!("{:#}", parse(text.as_bytes()).unwrap_err());
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

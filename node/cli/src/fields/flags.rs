@@ -14,7 +14,7 @@ use taskstore_api::{Method, v1};
 use super::time;
 use server::json::{message, read_parameters};
 use server::protocol::{self, Field, Kind};
-use settings::{Setting, Values, names};
+use settings::{Setting, Values};
 
 /// Selects the fields of a message that a command exposes.
 pub trait Flags: Clone + Send + Sync + 'static {
@@ -62,7 +62,7 @@ fn fields<O: Flags>() -> impl Iterator<Item = &'static Field> {
     fields.filter(|field| field.name != "namespace" && !O::OMITTED.contains(&field.name))
 }
 
-/// Returns the clap ids of the documented flags.
+/// Returns the clap ids of the flags.
 pub fn ids<O: Flags>() -> impl Iterator<Item = &'static str> {
     fields::<O>().map(|field| field.name)
 }
@@ -87,44 +87,26 @@ fn help(message: &str, field: &'static Field) -> &'static str {
         }
         (v1::ClaimRequest::NAME, "wait_ms") => "How long to wait for a task, up to 60s",
         (v1::GetRequest::NAME, "wait_ms") => "How long to wait for the task to finish, up to 60s",
-        (_, "not_before_ms") => {
-            "Earliest start: a delay such as 10m, or a timestamp such as 2026-01-31T08:00Z"
-        }
-        (_, "start_by_ms") => {
+        (_, "expires_ms") => {
             "Discard the task if it has not started by then: a duration from now, or a timestamp"
         }
-        (_, "run_ms_max") => {
+        (_, "timeout_ms") => {
             "Fail an attempt that runs longer than this, even if its lease is extended"
         }
         (_, "retry_after_ms") => "Delay before the next attempt, instead of the queue's backoff",
         (_, "delay_ms") => "Delay before the task is available again",
-        (_, "retry_ms_first") => {
+        (_, "backoff_initial_ms") => {
             "Delay before the first retry. It doubles with each failure. The default is 1s"
         }
-        (_, "retry_ms_max") => "Maximum delay between retries. The default is 1h",
-        (_, "group_starts_per_ms") => "Sliding window of --group-rate-limit. The default is 1s",
-        (_, "starts_per_ms") => "Sliding window of --rate-limit. The default is 1s",
-        (_, "keep_ms") => "How long completed tasks are retained. The default is 1d",
+        (_, "backoff_max_ms") => "Maximum delay between retries. The default is 1h",
+        (_, "group_rate_period_ms") => "Sliding window of --group-rate-limit. The default is 1s",
+        (_, "rate_period_ms") => "Sliding window of --rate-limit. The default is 1s",
+        (_, "retention_ms") => "How long completed tasks are retained. The default is 1d",
         _ => field.about.trim_end_matches('.'),
     }
 }
 
-/// Returns the documented flag of a field, followed by its millisecond flag if it has one.
-fn arguments<O: Flags>(field: &'static Field) -> impl Iterator<Item = Arg> {
-    let has_ms_flag = names::is_milliseconds(field.name) && !O::IS_SETTINGS;
-    // `--lease-ms 500` takes a different value from `--lease 500ms`, so it cannot be a clap alias.
-    let ms_flag = has_ms_flag.then(|| {
-        let argument = Arg::new(ms_id(field.name)).long(flag(field.name, false));
-        with_api_value::<O>(argument.hide(true).conflicts_with(field.name), field)
-    });
-    std::iter::once(documented::<O>(field)).chain(ms_flag)
-}
-
-pub fn ms_id(field: &str) -> String {
-    format!("{field}:ms")
-}
-
-fn documented<O: Flags>(field: &'static Field) -> Arg {
+fn argument<O: Flags>(field: &'static Field) -> Arg {
     let setting = Setting::of(protocol::message(O::Of::NAME), field);
     let name = flag(&setting.name(), field.is_list);
     let argument = Arg::new(field.name)
@@ -134,12 +116,16 @@ fn documented<O: Flags>(field: &'static Field) -> Arg {
         let values = if field.is_list { usize::MAX } else { 1 };
         return with_api_value::<O>(argument.required(true).num_args(1..=values), field);
     }
-    let alias = flag(&names::alias(field.name), field.is_list);
-    let has_alias = alias != name && (O::IS_SETTINGS || !setting.is_time());
-    let argument = argument.long(name).aliases(has_alias.then_some(alias));
-    let argument = argument.required(field.is_required);
+    let argument = argument.long(name).required(field.is_required);
     match field.name {
-        "not_before_ms" | "start_by_ms" => argument
+        "timeout_ms" | "max_attempts" if !O::IS_SETTINGS => argument
+            .value_name(setting.value_name())
+            .value_parser(move |text: &str| match setting.parse(text)? {
+                // The API would take it for the default.
+                zero if zero == 0 => Err(anyhow!("must not be 0; omit it for the default")),
+                value => Ok(value),
+            }),
+        "expires_ms" => argument
             .value_name("TIME")
             .value_parser(|text: &str| time::parse_future(text).map(Value::from)),
         _ if O::IS_SETTINGS || setting.is_time() || setting.is_size() => argument
@@ -177,7 +163,7 @@ fn is_switch<O: Flags>(field: &Field) -> bool {
 
 impl<O: Flags> clap::Args for Fields<O> {
     fn augment_args(command: Command) -> Command {
-        command.args(fields::<O>().flat_map(arguments::<O>))
+        command.args(fields::<O>().map(argument::<O>))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -191,13 +177,7 @@ impl<O: Flags> FromArgMatches for Fields<O> {
             if is_switch::<O>(field) {
                 return found.get_flag(field.name).then(|| true.into());
             }
-            let by_ms_flag = || {
-                found
-                    .try_get_many::<Value>(&ms_id(field.name))
-                    .ok()
-                    .flatten()
-            };
-            let mut values = found.get_many::<Value>(field.name).or_else(by_ms_flag)?;
+            let mut values = found.get_many::<Value>(field.name)?;
             if !field.is_list {
                 return values.next().cloned();
             }

@@ -28,6 +28,22 @@ pub fn parse_future(text: &str) -> Result<u64, InvalidTime> {
     parse_time(text, |span| span)
 }
 
+/// When a task may start, in milliseconds.
+#[derive(Debug, Clone, Copy)]
+pub enum Start {
+    At(u64),
+    After(u64),
+}
+
+/// Keeps a duration relative, so that a repeated create is the same request.
+pub fn parse_start(text: &str) -> Result<Start, InvalidTime> {
+    let at_ms = parse_future(text)?;
+    Ok(match text.parse::<Timestamp>() {
+        Ok(_) => Start::At(at_ms),
+        Err(_) => Start::After(at_ms.saturating_sub(service::clock::now_ms())),
+    })
+}
+
 fn parse_time(text: &str, direction: fn(Span) -> Span) -> Result<u64, InvalidTime> {
     let relative = || {
         let span = direction(text.parse().ok()?);

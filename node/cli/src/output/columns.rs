@@ -3,12 +3,12 @@
 use std::marker::PhantomData;
 
 use clap::Args;
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::PossibleValuesParser;
 use prost::{Message, Name};
 
 use super::table::{Line, cell, fields, print_table};
 use server::protocol::{self, Kind};
-use settings::names::{alias, name};
+use settings::names::name;
 
 const ERROR_CHARS_MAX: usize = 200;
 
@@ -55,16 +55,8 @@ fn summary(error: &str) -> String {
     }
 }
 
-/// Accepts the name or the alias of a column, and returns the name.
-fn parser(of: &'static protocol::Message) -> impl TypedValueParser<Value = String> {
-    let value = |field| PossibleValue::new(name(field)).alias(alias(field));
-    let values = PossibleValuesParser::new(api_names(of).into_iter().map(value));
-    values.map(move |given| {
-        let mut fields = api_names(of).into_iter();
-        fields
-            .find(|field| alias(field) == given)
-            .map_or(given, name)
-    })
+fn parser(of: &protocol::Message) -> PossibleValuesParser {
+    PossibleValuesParser::new(api_names(of).into_iter().map(name))
 }
 
 /// Returns the API names of everything that `fields` can return for a message.

@@ -114,8 +114,8 @@ mod tests {
         let task = v1::Task {
             state: v1::TaskState::Running.into(),
             labels: vec!["a=1".into(), "b".into()],
-            run_ms_max: 90_000,
-            start_by_ms: 1_782_865_800_000,
+            timeout_ms: 90_000,
+            expires_ms: 1_782_865_800_000,
             ..Default::default()
         };
         let shown: Vec<Line> = fields(&task).into_iter().filter(is_set).collect();

@@ -66,7 +66,7 @@ pub enum Action {
 #[command(
     after_help = "Settings that you omit stay unchanged. The value `default` resets a setting."
 )]
-#[command(group = ArgGroup::new("any").args(ids::<v1::QueueRules>()).required(true).multiple(true))]
+#[command(group = ArgGroup::new("any").args(ids::<v1::QueueSettings>()).required(true).multiple(true))]
 pub struct Set {
     /// Queue name. The queue does not have to exist.
     pub queue: String,
@@ -75,7 +75,7 @@ pub struct Set {
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub group: Option<String>,
     #[command(flatten)]
-    pub settings: Fields<v1::QueueRules>,
+    pub settings: Fields<v1::QueueSettings>,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -114,7 +114,7 @@ impl Selection {
     }
 }
 
-impl Flags for v1::QueueRules {
+impl Flags for v1::QueueSettings {
     type Of = Self;
     const IS_SETTINGS: bool = true;
 }

@@ -39,10 +39,10 @@ async fn default_period_ms(store: &Session, queue: &str) -> anyhow::Result<u64> 
         namespace: store.namespace.clone(),
         queue: queue.into(),
     };
-    let rules = store.client.call(get).await?.rules.unwrap_or_default();
-    Ok(match rules.group_starts_per_ms {
-        ms @ 1.. if rules.group_starts_max > 0 => ms,
-        _ => defaults::of(&rules).group_starts_per_ms,
+    let settings = store.client.call(get).await?.settings.unwrap_or_default();
+    Ok(match settings.group_rate_period_ms {
+        ms @ 1.. if settings.group_rate_limit > 0 => ms,
+        _ => defaults::of(&settings).group_rate_period_ms,
     })
 }
 
@@ -58,7 +58,7 @@ pub async fn list(store: &Session, queue: String, overridden: bool) -> anyhow::R
         .await?)
 }
 
-/// Prints nothing if the queue has no groups, or an older store cannot list them.
+/// Prints nothing if the queue has no groups, or they cannot be listed.
 pub async fn print_largest(store: &Session, queue: String) {
     let request = v1::ListGroupsRequest {
         page_size: LARGEST_SHOWN,
@@ -81,26 +81,21 @@ pub async fn set(
     group: String,
     given: Values,
 ) -> anyhow::Result<()> {
-    let get = v1::ListGroupsRequest {
-        group: group.clone(),
-        ..request(store, queue.clone())
-    };
-    let current = store.client.call(get).await?.groups.pop();
-    let mut limits = values(&current.and_then(|it| it.limits).unwrap_or_default());
-    if let Some(field) = given.keys().find(|field| !limits.contains_key(*field)) {
+    let defaults = values(&v1::GroupSettings::default());
+    if let Some(field) = given.keys().find(|field| !defaults.contains_key(*field)) {
         let flag = names::name(field).replace('_', "-");
         bail!(
             "--{flag} cannot be set for one group; use --max-concurrency, --rate-limit or --rate-period"
         );
     }
-    settings::update(&mut limits, given);
-    let limits = Some(message(&limits).map_err(|problem| anyhow!(problem.detail))?);
     let period_ms = default_period_ms(store, &queue).await?;
-    let set = v1::SetGroupRequest {
+    let reset = given.iter().filter(|(_, value)| **value == 0);
+    let set = v1::UpdateGroupRequest {
         namespace: store.namespace.clone(),
         queue,
         group,
-        limits,
+        settings: Some(message(&given).map_err(|problem| anyhow!(problem.detail))?),
+        reset: reset.map(|(name, _)| name.clone()).collect(),
     };
     Ok(store
         .call(set, |it| print(std::slice::from_ref(it), period_ms))
@@ -150,11 +145,11 @@ fn print_pause(queue: &str, group: &v1::Group) {
 
 fn print(groups: &[v1::Group], default_period_ms: u64) {
     let row = |mut group: v1::Group| {
-        if let Some(limits) = &mut group.limits
-            && limits.starts_max > 0
-            && limits.starts_per_ms == 0
+        if let Some(limits) = &mut group.settings
+            && limits.rate_limit > 0
+            && limits.rate_period_ms == 0
         {
-            limits.starts_per_ms = default_period_ms;
+            limits.rate_period_ms = default_period_ms;
         }
         let is_shown = |line: &Line| match &*line.0 {
             "group" | "unfinished" | "available" | "running" => true,

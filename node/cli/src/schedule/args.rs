@@ -11,13 +11,17 @@ use settings::duration::{self, ms};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// Create or replace a schedule. Each tick creates a task.
+    /// Create or replace a schedule. Each tick creates a task. A paused schedule stays paused.
     Set(Box<Set>),
     /// Show a schedule, its next tick and its task template.
     #[command(alias = "show")]
     Get(Request<v1::GetScheduleRequest>),
     /// List the schedules of the namespace.
     List,
+    /// Pause a schedule. Ticks missed while it is paused are not caught up.
+    Pause(Request<v1::PauseScheduleRequest>),
+    /// Resume a paused schedule.
+    Resume(Request<v1::ResumeScheduleRequest>),
     /// Trigger a schedule now, even if it is paused. Its next tick is unchanged.
     Run {
         /// Schedule name.
@@ -63,11 +67,12 @@ impl Flags for Template {
         "id",
         "payload",
         "not_before_ms",
+        "delay_ms",
         "parent",
         "needs_success",
         "cleanup",
         "waits_with",
-        "start_by_ms",
+        "expires_ms",
     ];
 }
 
@@ -83,7 +88,7 @@ impl Set {
             time_zone: self.time_zone,
             every_ms: self.every.map_or(0, ms),
             task: Some(task),
-            paused: self.paused,
+            paused: self.paused.then_some(true),
             paused_by: String::new(),
         })
     }

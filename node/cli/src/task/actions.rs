@@ -7,8 +7,9 @@ use taskstore_api::CallError;
 use taskstore_api::v1::{self, Action, TaskState};
 
 use super::args::Targets;
+use super::confirm;
+use super::filter::Filter;
 use super::show::{quoted, state_name};
-use super::{confirm, version};
 use crate::connection::Session;
 
 const FINISHED: [TaskState; 3] = [
@@ -21,30 +22,40 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     let Some(queue) = on.queue else {
         return by_id(store, on.ids, action).await;
     };
-    let wide = on.filter.message(queue);
-    version::check_payload_search(store, &wide).await?;
-    let mut filter = match on.include_unfinished {
+    ensure!(
+        action == Action::Run || on.all || on.dry_run || on.filter != Filter::default(),
+        "this would apply to every task of the queue {}; add filter options, or --all",
+        quoted(&queue)
+    );
+    let wide = v1::Filter {
+        all: on.all || on.include_unfinished,
+        ..on.filter.message(queue)
+    };
+    let filter = match on.include_unfinished {
         true => wide.clone(),
         false => with_finish_times(wide.clone(), action),
     };
-    if let Some(ms) = on.finished_before.or(on.finished_before_ms) {
-        filter.finished_before_ms = ms;
-    }
-    if action != Action::Run && filter.finished_from_ms > 0 && !is_finished_only(&wide) {
+    if action != Action::Run && filter.finished_from_ms.is_some() && !is_finished_only(&wide) {
         report_spared(store, &wide, action).await;
     }
-    let is_by_error = !(wide.error.is_empty() && wide.fingerprint.is_empty());
+    let is_by_error = wide.error.is_some() || wide.fingerprint.is_some();
     if action == Action::Run && wide.states.is_empty() && !is_by_error {
         report_retrying(store, &wide).await;
     }
     if on.dry_run {
-        let count = version::explain(count(store, &filter, action).await, "--dry-run")?;
+        let count = count(store, &filter, action).await?;
         store.print(&count, |it| {
             println!(
                 "{} would change, {} of them unfinished",
                 it.tasks, it.unfinished
             )
         });
+        if count.spared > 0 && action == Action::Delete {
+            eprintln!(
+                "{} more are needed by a workflow, and go only if the tasks that need them do",
+                count.spared
+            );
+        }
         if count.needed > 0 {
             eprintln!(
                 "warning: a workflow still needs {} of them, and may not finish without them",
@@ -53,36 +64,43 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         }
         return Ok(());
     }
-    if let Some(flag) = version::new_flag(&filter) {
-        version::check_write(store, flag).await?;
-    }
     let can_ask = !on.yes && confirm::can_ask();
-    if action == Action::Delete && can_ask && !is_finished_only(&filter) {
-        confirm_delete(store, &mut filter).await?;
-    }
+    let confirmed = match action == Action::Delete && can_ask && !is_finished_only(&filter) {
+        true => confirm_delete(store, &filter).await?,
+        false => None,
+    };
     let mut request = v1::ActRequest {
         namespace: store.namespace.clone(),
         filter: Some(filter),
         action: action.into(),
+        max_revision: confirmed.map(|count| count.revision),
+        max_lease_token: confirmed.map(|count| count.max_lease_token),
         ..Default::default()
     };
     let began_ms = service::clock::now_ms();
     let mut all = store.client.act(request.clone()).await?;
     // Each request starts over, and must not retry the tasks that have failed again.
-    if let Some(filter) = request
-        .filter
-        .as_mut()
-        .filter(|it| action == Action::Run && it.before_ms == 0 && version::new_flag(it).is_some())
-    {
-        filter.before_ms = began_ms;
+    if let Some(filter) = request.filter.as_mut().filter(|_| action == Action::Run) {
+        filter.before_ms.get_or_insert(began_ms);
     }
     while all.more {
         let next = store.client.act(request.clone()).await?;
         (all.tasks, all.more) = (all.tasks + next.tasks, next.more);
         (all.needed, all.spared) = (all.needed + next.needed, next.spared);
     }
+    if let Some(count) = confirmed {
+        all.spared += count.spared;
+        if let left @ 1.. = count.tasks.saturating_sub(all.tasks) {
+            eprintln!("left out {left} tasks that have changed since they were counted");
+        }
+    }
     store.print(&all, |all| println!("{} changed", all.tasks));
-    if all.spared > 0 {
+    if all.spared > 0 && action == Action::Run {
+        eprintln!(
+            "skipped {} expired tasks; to run them anyway, give their ids or `--error expired`",
+            all.spared
+        );
+    } else if all.spared > 0 {
         eprintln!(
             "spared {} tasks that a workflow still needs; `taskstore workflow delete` deletes a whole workflow",
             all.spared
@@ -123,12 +141,11 @@ async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Res
     Ok(())
 }
 
-/// Limits a time range to finished tasks, unless the command asks for others. A cleanup by age then spares the backlog,
-/// and works on an older store.
+/// Limits a time range to finished tasks, unless the command asks for others. A cleanup by age then spares the backlog.
 fn with_finish_times(mut filter: v1::Filter, action: Action) -> v1::Filter {
     let has_states =
-        !(filter.states.is_empty() && filter.error.is_empty() && filter.fingerprint.is_empty());
-    let destroys_since = filter.since_ms > 0 && action != Action::Run;
+        !filter.states.is_empty() || filter.error.is_some() || filter.fingerprint.is_some();
+    let destroys_since = filter.since_ms.is_some() && action != Action::Run;
     if is_finished_only(&filter) || destroys_since || (!has_states && action != Action::Cancel) {
         filter.finished_from_ms = take(&mut filter.since_ms);
         filter.finished_before_ms = take(&mut filter.before_ms);
@@ -136,7 +153,7 @@ fn with_finish_times(mut filter: v1::Filter, action: Action) -> v1::Filter {
     filter
 }
 
-/// Says nothing if the store is too old to count, or the caller may not read.
+/// Says nothing if the caller may not read.
 async fn report_spared(store: &Session, wide: &v1::Filter, action: Action) {
     let spared = count(store, wide, action)
         .await
@@ -166,7 +183,7 @@ async fn report_retrying(store: &Session, wide: &v1::Filter) {
 
 fn is_finished_only(filter: &v1::Filter) -> bool {
     let by_state = !filter.states.is_empty() && filter.states().all(|it| FINISHED.contains(&it));
-    by_state || filter.finished_from_ms > 0 || filter.finished_before_ms > 0
+    by_state || filter.finished_from_ms.is_some() || filter.finished_before_ms.is_some()
 }
 
 async fn count(
@@ -182,22 +199,23 @@ async fn count(
     store.client.count(request).await
 }
 
-async fn confirm_delete(store: &Session, filter: &mut v1::Filter) -> anyhow::Result<()> {
-    let tasks = match count(store, filter, Action::Delete).await {
-        Ok(count) if count.unfinished == 0 => {
-            // Nobody is asked, so tasks that are created after the count must be spared.
-            filter.finished_from_ms = 1;
-            return Ok(());
-        }
-        Ok(it) => format!(
+/// Returns the count that the delete must not exceed, if the caller may count. Asks only about unfinished tasks.
+async fn confirm_delete(
+    store: &Session,
+    filter: &v1::Filter,
+) -> anyhow::Result<Option<v1::CountResponse>> {
+    let count = match count(store, filter, Action::Delete).await {
+        Err(error) if error.reason() == "NOT_ALLOWED" => None,
+        count => Some(count?),
+    };
+    let tasks = match count {
+        Some(it) if it.unfinished == 0 => return Ok(count),
+        Some(it) => format!(
             "{} unfinished and {} finished tasks",
             it.unfinished,
             it.tasks - it.unfinished
         ),
-        Err(error) if matches!(error.reason(), "PATH_NOT_FOUND" | "NOT_ALLOWED") => {
-            "all matching tasks, even unfinished ones,".to_owned()
-        }
-        Err(error) => return Err(error.into()),
+        None => "all matching tasks, even unfinished ones,".to_owned(),
     };
     let queue = format!("{}/{}", store.namespace, filter.queue);
     let is_confirmed = confirm::ask(&format!("Delete {tasks} in {}?", queue.escape_debug()))?;
@@ -205,5 +223,5 @@ async fn confirm_delete(store: &Session, filter: &mut v1::Filter) -> anyhow::Res
         is_confirmed,
         "nothing was deleted; --yes skips the question"
     );
-    Ok(())
+    Ok(count)
 }

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
-use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use serde::de::IgnoredAny;
 use taskstore_api::v1;
 
 use super::filter::Filter;
-use crate::fields::flags::{Fields, Flags, Request, ms_id};
-use crate::fields::time;
+use crate::fields::flags::{Fields, Flags, Request};
+use crate::fields::time::{self, Start};
 use crate::output::columns::Columns;
 use settings::duration;
 
@@ -39,7 +38,7 @@ pub enum Action {
     /// Extend the lease of a claimed task, and optionally report progress.
     Extend(Request<v1::ExtendRequest>),
     /// Retry (redrive) discarded or cancelled tasks with their attempts reset, or run retrying and delayed tasks now.
-    #[command(alias = "run", after_help = RETRY_HELP)]
+    #[command(after_help = RETRY_HELP)]
     Retry(Targets),
     /// Create a copy of a task, optionally with another payload. It has no parent, unique key, delay or expiration.
     Rerun {
@@ -110,17 +109,15 @@ pub struct List {
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("target").args(["ids", "queue"]).required(true))]
 #[command(mut_group("Filter", |filter| filter.conflicts_with("ids")))]
-// The API reads an empty value as "any", so an unset shell variable would select every task.
-#[command(mut_args(|arg| match arg.get_id() == "kind" {
-    true => arg.value_parser(NonEmptyStringValueParser::new()),
-    false => arg,
-}))]
 pub struct Targets {
     /// Task ids.
     pub ids: Vec<String>,
     /// Instead of ids: all tasks in this queue that match the filter options.
     #[arg(long)]
     pub queue: Option<String>,
+    /// Confirm that `cancel` or `delete` applies to the whole queue. It is required without filter options.
+    #[arg(long, conflicts_with = "ids")]
+    pub all: bool,
     /// With --queue: count the tasks that would change, and change nothing.
     #[arg(long, conflicts_with = "ids")]
     pub dry_run: bool,
@@ -130,11 +127,6 @@ pub struct Targets {
     /// Let --since and --before select unfinished tasks too, by their last failure or else their creation.
     #[arg(long, conflicts_with = "ids")]
     pub include_unfinished: bool,
-    /// Like --before, but never selects an unfinished task.
-    #[arg(long, hide = true, conflicts_with_all = ["ids", "before"], value_parser = time::parse_past)]
-    pub finished_before: Option<u64>,
-    #[arg(long, hide = true, conflicts_with_all = ["ids", "before", "finished_before"])]
-    pub finished_before_ms: Option<u64>,
     #[command(flatten)]
     pub filter: Filter,
 }
@@ -147,8 +139,10 @@ pub struct Create {
     pub payload: Payload,
     /// Delay before the task may start.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    #[arg(conflicts_with_all = ["not_before_ms".to_owned(), ms_id("not_before_ms")])]
     pub delay: Option<Duration>,
+    /// Earliest start: a timestamp such as 2026-01-31T08:00Z, or a delay such as 10m.
+    #[arg(long, value_name = "TIME", value_parser = time::parse_start, conflicts_with = "delay")]
+    pub not_before: Option<Start>,
     #[command(flatten)]
     pub task: Fields<v1::NewTask>,
 }
@@ -166,7 +160,7 @@ pub struct Payload {
 
 impl Flags for v1::NewTask {
     type Of = Self;
-    const OMITTED: &[&str] = &["payload", "waits_with"];
+    const OMITTED: &[&str] = &["payload", "waits_with", "delay_ms", "not_before_ms"];
 }
 
 impl Payload {

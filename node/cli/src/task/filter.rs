@@ -17,7 +17,7 @@ pub struct Filter {
     #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = state_parser())]
     state: Vec<i32>,
     /// Only tasks of this kind.
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     kind: Option<String>,
     /// Only tasks that have all of these labels.
     #[arg(long, value_delimiter = ',')]
@@ -46,21 +46,20 @@ pub struct Filter {
 
 impl Filter {
     pub fn message(self, queue: String) -> v1::Filter {
-        // 0 would mean no limit.
-        let time = |ms: Option<u64>| ms.map_or(0, |ms| ms.max(1));
+        // The API rejects 0.
+        let time = |ms: Option<u64>| ms.map(|ms| ms.max(1));
         v1::Filter {
             queue,
             states: self.state,
-            kind: self.kind.unwrap_or_default(),
+            kind: self.kind,
             labels: self.label,
-            group: self.group.unwrap_or_default(),
+            group: self.group,
             since_ms: time(self.since),
             before_ms: time(self.before),
-            error: self.error.unwrap_or_default(),
-            fingerprint: self.fingerprint.unwrap_or_default(),
-            payload_contains: self.payload_contains.unwrap_or_default(),
-            finished_from_ms: 0,
-            finished_before_ms: 0,
+            error: self.error,
+            fingerprint: self.fingerprint,
+            payload_contains: self.payload_contains,
+            ..Default::default()
         }
     }
 }

@@ -16,8 +16,7 @@ pub async fn run(store: &Session, id: String, payload: Payload, yes: bool) -> an
         ..Default::default()
     };
     let task = store.client.get(request).await?;
-    // An older store does not set `step`.
-    if task.step || task.needs_success {
+    if task.step {
         eprintln!(
             "warning: {} is a step of a workflow, and its copy runs outside it; to resume the workflow, use `taskstore workflow retry {}`",
             task.id,
@@ -44,10 +43,10 @@ pub async fn run(store: &Session, id: String, payload: Payload, yes: bool) -> an
         content_type: task.content_type,
         priority: task.priority,
         lease_ms: task.lease_ms,
-        attempts_max: task.attempts_max,
+        max_attempts: task.max_attempts,
         group: task.group,
         labels: task.labels,
-        run_ms_max: task.run_ms_max,
+        timeout_ms: task.timeout_ms,
         ..Default::default()
     };
     let request = v1::CreateRequest {

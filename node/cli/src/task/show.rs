@@ -82,7 +82,7 @@ pub fn print_settled(settled: &v1::SettleResponse) {
 pub fn print_task(task: &v1::Task, is_full: bool) {
     let (left, failed) = (task.children, task.children_failed);
     let children = (left + failed > 0).then(|| format!("{left} unfinished, {failed} failed"));
-    let (used, max, expired) = (task.attempts, task.attempts_max, task.abandonments);
+    let (used, max, expired) = (task.attempts, task.max_attempts, task.lease_expirations);
     let attempts = format!("{used} of {max}, {expired} lease expirations");
     let first = [
         ("id", task.id.clone()),

@@ -21,6 +21,9 @@ pub fn wait_reason(task: &v1::Task) -> Option<String> {
         Wait::QueueLimit => "the queue is at its concurrency limit",
         Wait::GroupLimit => "its group is at its concurrency limit",
         Wait::Rate => "the queue or its group is at its rate limit",
+        Wait::Isolation => {
+            "its worker keeps crashing, so it waits for a worker that runs no other such task"
+        }
         Wait::Turn => "other tasks are ahead of it",
     };
     Some(match task.waits_until_ms {

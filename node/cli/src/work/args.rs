@@ -16,7 +16,7 @@ use taskstore_connection::Connection;
 const USAGE: &str = "taskstore work [OPTIONS] <QUEUE>... (--url <URL> | -- <COMMAND>...)";
 const OUTCOMES: &str = "\
 Exit code 0 or status 2xx completes a task, and 65 or 422 dead-letters it. Exit code 69 or status 429, 502 or 503 \
-releases it without using an attempt, unless the task itself causes the 502. Anything else is retried. \
+releases it without using an attempt, unless the task itself causes the 502 or 503. Anything else is retried. \
 See docs/work.md.";
 
 #[derive(Debug, Clone, Args)]
@@ -39,10 +39,13 @@ pub struct WorkArgs {
     /// PEM file with the CA of an https:// URL. The default is the public CAs.
     #[arg(long, value_name = "FILE", conflicts_with = "command")]
     pub url_ca_file: Option<PathBuf>,
-    /// URL that gets a HEAD request after a 502, to find out whether the app is up. The default is --url, without its
+    /// URL that gets a HEAD request after a 502 or 503, to find out whether the app is up. The default is --url, without its
     /// query.
     #[arg(long, value_name = "URL", value_parser = url, conflicts_with = "command")]
     pub probe_url: Option<Url>,
+    /// Complete tasks without a result. Otherwise the output is the result, and more than 64 KiB dead-letters the task.
+    #[arg(long)]
+    pub no_result: bool,
     /// Maximum number of tasks that run at once.
     #[arg(long, short, value_name = "N", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]

@@ -18,6 +18,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::children::Children;
+use super::guard::Guard;
 use super::metadata;
 use super::reply::{Output, PAUSE_GROUP, Reply};
 
@@ -34,6 +35,7 @@ pub struct CommandLine {
     program: PathBuf,
     arguments: Vec<OsString>,
     children: Children,
+    guard: Guard,
 }
 
 impl CommandLine {
@@ -50,10 +52,12 @@ impl CommandLine {
             is_found,
             "cannot run {program:?}: not found, or not executable"
         );
+        let children = Children::reap_all()?;
         Ok(CommandLine {
             program: program.into(),
             arguments: arguments.into(),
-            children: Children::reap_all()?,
+            guard: Guard::start(&children).context("cannot start the guard process")?,
+            children,
         })
     }
 
@@ -74,6 +78,7 @@ impl CommandLine {
             }
         };
         let group = Pid::from_child(&child);
+        let guarded = self.guard.watch(group);
         let (mut sender, reply) = oneshot::channel();
         let payload = task.payload.clone();
         tokio::spawn(async move {
@@ -88,7 +93,7 @@ impl CommandLine {
                     let _ = tokio::join!(terminate(group), running);
                 }
             }
-            drop(permit);
+            drop((guarded, permit));
         });
         reply.await.expect("the spawned task does not panic")
     }
@@ -177,7 +182,7 @@ fn reply(status: ExitStatus, stdout: Output, stderr: Output) -> Reply {
 }
 
 /// Returns at once if the group is empty.
-async fn terminate(group: Pid) {
+pub async fn terminate(group: Pid) {
     let _ = kill_process_group(group, Signal::TERM);
     let empty = async {
         while test_kill_process_group(group).is_ok() {

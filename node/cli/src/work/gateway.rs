@@ -1,4 +1,4 @@
-//! Decides what a 502 means. A proxy such as nginx sends the same one if the app is down, and if a task has crashed it.
+//! Decides what a 502 or 503 means. A proxy sends the same one if the app is down, and if a task has crashed it.
 //!
 //! ```text
 //!                     the app was down before the request     it was up
@@ -10,13 +10,16 @@
 
 use std::sync::{Mutex, MutexGuard};
 
-use reqwest::Response;
 use reqwest::header::{CONTENT_TYPE, LOCATION, WWW_AUTHENTICATE};
+use reqwest::{Response, StatusCode};
 use taskstore_api::v1::Task;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+/// nginx sends the first, and Envoy the second.
+pub const GATEWAY_ERRORS: [StatusCode; 2] =
+    [StatusCode::BAD_GATEWAY, StatusCode::SERVICE_UNAVAILABLE];
 /// How the error of a task that has crashed the app begins.
-const CRASH_ERROR: &str = "HTTP 502";
+const CRASH_ERRORS: [&str; 2] = ["HTTP 502", "HTTP 503"];
 /// Suspects that another worker finishes are never removed.
 const SUSPECTS_MAX: usize = 10_000;
 
@@ -28,7 +31,7 @@ pub struct Gateway {
 
 #[derive(Default)]
 struct Seen {
-    is_last_502: bool,
+    is_last_gateway_error: bool,
     /// Task ids.
     suspects: Vec<String>,
 }
@@ -48,25 +51,25 @@ impl Gateway {
         let is_new = self.seen().suspects.contains(&task.id);
         let slots = match is_new {
             true => self.concurrency,
-            false if task.error.starts_with(CRASH_ERROR) => 1,
+            false if CRASH_ERRORS.iter().any(|it| task.error.starts_with(it)) => 1,
             false => return None,
         };
         self.suspect_slots.acquire_many(slots).await.ok()
     }
 
     pub fn may_be_down(&self) -> bool {
-        self.seen().is_last_502
+        self.seen().is_last_gateway_error
     }
 
-    pub fn record_response(&self, task: &Task, is_502: bool) {
+    pub fn record_response(&self, task: &Task, is_gateway_error: bool) {
         let mut seen = self.seen();
-        seen.is_last_502 = is_502;
-        if !is_502 {
+        seen.is_last_gateway_error = is_gateway_error;
+        if !is_gateway_error {
             seen.suspects.retain(|id| *id != task.id);
         }
     }
 
-    /// Records a 502 from an app that was up. Returns whether it uses an attempt.
+    /// Records a gateway error from an app that was up. Returns whether it uses an attempt.
     pub fn record_crash(&self, task: &Task, is_suspect: bool) -> bool {
         let suspects = &mut self.seen().suspects;
         if is_suspect {
@@ -88,7 +91,7 @@ impl Gateway {
 }
 
 /// Whether the app has responded to a probe. An error such as 405 will do, unless it has the headers of the proxy's
-/// 502: a proxy that checks the secret or the method rejects probes even while the app is down.
+/// error: a proxy that checks the secret or the method rejects probes even while the app is down.
 pub fn is_from_app(probe: &Response, bad_gateway: &Response) -> bool {
     let (headers, proxys) = (probe.headers(), bad_gateway.headers());
     let mut names = headers.keys();

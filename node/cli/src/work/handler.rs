@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use taskstore_api::{Context, Failure, Outcome};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::WorkArgs;
 use super::command::CommandLine;
 use super::http::Endpoint;
 use super::reply::{PAUSE_GROUP, Reply, delay};
@@ -25,17 +27,19 @@ pub enum App {
 pub struct Handler {
     app: App,
     concurrency: u32,
+    no_result: bool,
     /// Unlike the worker's slots, these also count the cancelled commands that have not exited yet.
     permits: Arc<Semaphore>,
     down: Notify,
 }
 
 impl Handler {
-    pub fn new(app: App, concurrency: u32) -> Handler {
-        let permits = Arc::new(Semaphore::new(concurrency as usize));
+    pub fn new(app: App, args: &WorkArgs) -> Handler {
+        let permits = Arc::new(Semaphore::new(args.concurrency as usize));
         Handler {
             app,
-            concurrency,
+            concurrency: args.concurrency,
+            no_result: args.no_result,
             permits,
             down: Notify::new(),
         }
@@ -74,19 +78,8 @@ impl Handler {
             () = context.timed_out() => return Err(Failure::new("the attempt timed out")),
         };
         let (reason, delay) = match reply {
-            // A retry would repeat the finished work, and fail again.
-            Reply::Done(output) if output.is_cut_off_json() => {
-                return Err(Failure {
-                    discard: true,
-                    ..Failure::new("the result is JSON of over 64 KiB, and would be cut off")
-                });
-            }
-            Reply::Done(output) => {
-                if output.is_truncated() {
-                    tracing::warn!(id = task.id, "truncated the result to 64 KiB");
-                }
-                return Ok(Outcome::Complete(output.into_result()));
-            }
+            Reply::Done(_) if self.no_result => return Ok(Outcome::Complete(Bytes::new())),
+            Reply::Done(output) => return output.into_result().map(Outcome::Complete),
             Reply::Failed(failure) => return Err(failure),
             Reply::Unavailable {
                 reason,

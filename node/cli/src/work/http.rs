@@ -14,7 +14,7 @@ use taskstore_api::{Failure, v1};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::gateway::{Gateway, is_from_app};
+use super::gateway::{GATEWAY_ERRORS, Gateway, is_from_app};
 use super::reply::{Output, PAUSE_GROUP, Reply, delay};
 use super::wait::within_timeout;
 use super::{WorkArgs, metadata};
@@ -69,7 +69,9 @@ impl Endpoint {
     pub async fn post(&self, task: &v1::Task, hold_until: Instant) -> Reply {
         let Ok(suspect_slot) = timeout_at(hold_until, self.gateway.admit_suspect(task)).await
         else {
-            return Reply::unavailable("after a 502, tasks are sent again one at a time".into());
+            return Reply::unavailable(
+                "after a 502 or 503, tasks are sent again one at a time".into(),
+            );
         };
         let is_suspect = suspect_slot.is_some();
         // The task is sent whatever the probe shows, so that a wrong probe URL stops nothing.
@@ -89,19 +91,21 @@ impl Endpoint {
             }
             Err(error) => return Reply::Failed(error.into()),
         };
-        let is_502 = response.status() == StatusCode::BAD_GATEWAY;
-        self.gateway.record_response(task, is_502);
+        let is_gateway_error = GATEWAY_ERRORS.contains(&response.status());
+        self.gateway.record_response(task, is_gateway_error);
         let was_up = || probe.is_none_or(|it| it.is_ok_and(|it| is_from_app(&it, &response)));
         match reply(&response, body) {
-            // With either header, the 502 is the app's own.
+            // With either header, the response is the app's own.
             Reply::Unavailable {
                 reason,
                 retry_after: None,
                 pause: None,
-            } if is_502 && was_up() => match self.gateway.record_crash(task, is_suspect) {
-                true => Reply::Failed(Failure::new(reason)),
-                false => Reply::unavailable(reason),
-            },
+            } if is_gateway_error && was_up() => {
+                match self.gateway.record_crash(task, is_suspect) {
+                    true => Reply::Failed(Failure::new(reason)),
+                    false => Reply::unavailable(reason),
+                }
+            }
             reply => reply,
         }
     }

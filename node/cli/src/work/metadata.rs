@@ -42,8 +42,8 @@ fn fields(task: &Task) -> impl Iterator<Item = (String, String)> {
         ("progress", task.progress.clone()),
         ("labels", serde_json::json!(task.labels).to_string()),
         ("attempt", task.attempts.to_string()),
-        ("max-attempts", task.attempts_max.to_string()),
-        ("timeout-ms", task.run_ms_max.to_string()),
+        ("max-attempts", task.max_attempts.to_string()),
+        ("timeout-ms", task.timeout_ms.to_string()),
         ("lease-token", task.lease_token.to_string()),
     ];
     fields

@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use serde::de::IgnoredAny;
 use taskstore_api::v1::bounds::COMPLETE_RESULT_BYTES_MAX;
 use taskstore_api::{ERROR_BYTES_MAX, Failure, v1};
 
@@ -70,22 +69,6 @@ impl Output {
         self.total_bytes == 0
     }
 
-    pub fn is_truncated(&self) -> bool {
-        self.total_bytes > self.head.len()
-    }
-
-    /// Whether the limit falls within a JSON document. Apps rarely declare a content type, and commands cannot. JSON
-    /// lines do not count, because they are often a log.
-    pub fn is_cut_off_json(&self) -> bool {
-        let text = String::from_utf8_lossy(&self.head);
-        let text = text.trim_start_matches('\u{feff}').trim_start();
-        // The parser takes half a number for a syntax error.
-        let text = text.trim_end_matches(|it| "0123456789.+-eE".contains(it));
-        self.is_truncated()
-            && text.starts_with(['[', '{', '"'])
-            && serde_json::from_str::<IgnoredAny>(text).is_err_and(|error| error.is_eof())
-    }
-
     /// Returns the value if the last line is `NAME: VALUE`.
     pub fn last_line_as_header(&self, name: &str) -> Option<String> {
         let text = String::from_utf8_lossy(&self.tail);
@@ -95,8 +78,19 @@ impl Output {
             .then(|| value.trim().to_owned())
     }
 
-    pub fn into_result(self) -> Bytes {
-        self.head.into()
+    /// Output that is too large dead-letters the task, because a retry would repeat the finished work and fail again.
+    pub fn into_result(self) -> Result<Bytes, Failure> {
+        let bytes = self.total_bytes;
+        if bytes <= COMPLETE_RESULT_BYTES_MAX {
+            return Ok(self.head.into());
+        }
+        Err(Failure {
+            discard: true,
+            ..Failure::new(format!(
+                "the task has run, but its output of {bytes} bytes exceeds the {COMPLETE_RESULT_BYTES_MAX} of a \
+                 result; if the output is no result, pass --no-result"
+            ))
+        })
     }
 
     /// Keeps both ends, because Java prints an exception before its stack trace, and Python after it.
@@ -127,34 +121,6 @@ mod tests {
             ("-1", None),
         ] {
             assert_eq!(delay(value, now).map(settings::duration::ms), ms, "{value}");
-        }
-    }
-
-    fn output(text: &str) -> Output {
-        let mut output = Output::default();
-        output.push(text.as_bytes());
-        output
-    }
-
-    #[test]
-    fn json_is_recognized_wherever_it_is_cut_off() {
-        let tail = r#"{"é": [-1.5e+10, true, false, null, "\u00e9\n"]}]"#;
-        for kept in 0..tail.len() {
-            let padding = " ".repeat(COMPLETE_RESULT_BYTES_MAX - 4 - kept);
-            let json = format!("\u{feff}[{padding}{tail}");
-            assert!(output(&json).is_cut_off_json(), "{kept}");
-        }
-        let long = "7".repeat(COMPLETE_RESULT_BYTES_MAX + 1);
-        assert!(output(&format!("\"{long}\"")).is_cut_off_json());
-        for other in [
-            "[1, 2".to_owned(),
-            format!("[INFO] {long}"),
-            format!("[1]{}", long.replace('7', " ")),
-            format!("{{}}\n{{\"lines\": {long}}}"),
-            long.replace('7', " "),
-            long,
-        ] {
-            assert!(!output(&other).is_cut_off_json(), "{other:.20}");
         }
     }
 }

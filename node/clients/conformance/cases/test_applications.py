@@ -51,17 +51,6 @@ def test_cancellation_reaches_a_worker_that_is_shutting_down(driver: Driver, sto
     driver.value(work)
 
 
-def test_store_without_lease_checks_causes_no_warning(driver: Driver, store: Store, proxy: Proxy) -> None:
-    store.create("a")
-    proxy.inject("check_leases", reject("PATH_NOT_FOUND"), ALWAYS)
-    driver.work(HOLD)
-    # The worker keeps checking, because the store may be upgraded.
-    proxy.until_seen("check_leases", count=2)
-    driver.call("finish", id="a")
-    store.until_state("a", "COMPLETED")
-    assert not re.search("PATH_NOT_FOUND|rejected by the proxy", driver.stderr)
-
-
 def test_hanging_lease_check_does_not_delay_renewals(driver: Driver, store: Store, proxy: Proxy) -> None:
     store.create("a")
     proxy.inject("check_leases", drop, ALWAYS)
@@ -69,7 +58,7 @@ def test_hanging_lease_check_does_not_delay_renewals(driver: Driver, store: Stor
     proxy.until_seen("check_leases")
     proxy.until_seen("extend", "served", count=len(proxy.seen("extend", "served")) + 1)
     driver.call("finish", id="a")
-    assert store.until_state("a", "COMPLETED")["abandonments"] == 0
+    assert store.until_state("a", "COMPLETED")["lease_expirations"] == 0
 
 
 def test_failed_lease_check_causes_no_failover(case: Case, client: str, store: Store) -> None:
@@ -89,7 +78,7 @@ def test_progress_does_not_wait_for_a_renewal(driver: Driver, store: Store) -> N
 
 
 def test_handler_sees_its_timeout_and_its_outcome_counts(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"retry_ms_first": 1, "retry_ms_max": 1})
+    store.request("PUT", f"/queues/{QUEUE}", {"backoff_initial_ms": 1, "backoff_max_ms": 1})
     driver.call("create", id="a", payload=as_json(1), timeout_ms=3_000)
     driver.work(HOLD)
     driver.until_event("cancelled", id="a", timeout=True)
@@ -124,7 +113,7 @@ def test_every_failure_is_logged_once(driver: Driver, store: Store) -> None:
         f"kind-{then}": {"then": then, "message": f"{then} on purpose", "delay_ms": 1} for then in ends
     }
     for then in ends:
-        store.create(f"id-{then}", queue="invoices", kind=f"kind-{then}", attempts_max=1)
+        store.create(f"id-{then}", queue="invoices", kind=f"kind-{then}", max_attempts=1)
     work = driver.work(queue="invoices", scripts=scripts)
     for then in ends:
         store.until_state(f"id-{then}", "DISCARDED")

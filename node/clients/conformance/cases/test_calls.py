@@ -3,7 +3,9 @@
 import json
 import time
 
-from harness import grpc, operations
+import pytest
+
+from harness import operations
 from harness.driver import LONG_MS, Driver, as_json
 from harness.faults import edit
 from harness.proxy import Proxy
@@ -19,6 +21,8 @@ OMITTED = {
     "list_queues_of_all": "a client belongs to one namespace",
     "list_workers": "for operators, who have the web UI",
     "list_workers_of_all": "the same",
+    "set_group": "clients update single limits",
+    "set_queue": "clients update single settings",
     "settle_batch": "optional: it counts as the operations of its items",
 }
 """The operations that a client need not call."""
@@ -65,18 +69,18 @@ def use_workflows(driver: Driver, store: Store) -> None:
 
 
 def use_queues(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"attempts_max": 7})
-    driver.call("set_queue", running_max=5)
-    assert store.request("GET", f"/queues/{QUEUE}")["rules"]["attempts_max"] == 7
+    store.request("PUT", f"/queues/{QUEUE}", {"max_attempts": 7})
+    driver.call("set_queue", max_concurrency=5)
+    assert store.request("GET", f"/queues/{QUEUE}")["settings"]["max_attempts"] == 7
     driver.call("pause")
     queue = driver.call("queue")
-    assert (queue["paused"], queue["running_max"]) == (True, 5)
+    assert (queue["paused"], queue["max_concurrency"]) == (True, 5)
     assert driver.call("queues") == [QUEUE]
     driver.call("resume")
     assert not driver.call("queue")["paused"]
-    driver.call("set_group", group="acme", running_max=2)
+    driver.call("set_group", group="acme", max_concurrency=2)
     assert driver.call("pause_group", group="acme")["paused"]
-    assert driver.call("resume_group", group="acme")["running_max"] == 2
+    assert driver.call("resume_group", group="acme")["max_concurrency"] == 2
     assert [one["group"] for one in driver.call("groups", overridden=True)] == ["acme"]
     driver.call("delete_queue")
     assert driver.call("queues") == []
@@ -87,6 +91,8 @@ def use_schedules(driver: Driver, store: Store) -> None:
     schedule = driver.call("schedule", name="digest")
     assert (schedule["queue"], schedule["every_ms"], schedule["paused"]) == (QUEUE, 86_400_000, False)
     assert driver.call("schedules") == ["digest"]
+    assert driver.call("pause_schedule", name="digest")["paused"]
+    assert not driver.call("resume_schedule", name="digest")["paused"]
     assert parsed(store.task(driver.call("run_schedule", name="digest")["id"])["payload"]) == "daily"
     driver.call("delete_schedule", name="digest")
     assert driver.error("schedule", name="digest")["reason"] == "SCHEDULE_NOT_FOUND"
@@ -206,17 +212,27 @@ def test_unknown_fields_and_states_are_not_errors(driver: Driver, store: Store, 
     assert task["state"] != "AVAILABLE"
 
 
-def test_queue_update_keeps_unknown_settings(driver: Driver, proxy: Proxy) -> None:
-    unknown = (1_000, 7)
-    rules = (4, grpc.encode(unknown))
-    proxy.inject("get_queue", edit(lambda queue: queue["rules"].update(new_setting=7), rules))
-    # This store does not know the setting, and rejects the update.
-    driver.response(driver.send("set_queue", running_max=5))
-    sent = proxy.seen("set_queue")[0].content
-    if isinstance(sent, dict):
-        assert sent["new_setting"] == 7
-    else:
-        assert unknown in grpc.decode(dict(sent)[3])
+@pytest.mark.parametrize("to", [QUEUE, "copy"])
+def test_settings_can_be_read_changed_and_put_back(driver: Driver, store: Store, to: str) -> None:
+    counts = {
+        "max_attempts": 7,
+        "max_lease_expirations": 4,
+        "max_concurrency": 5,
+        "max_group_concurrency": 2,
+        "group_rate_limit": 3,
+        "retention_count": 500,
+        "max_bytes": 1 << 30,
+    }
+    durations = {
+        "backoff_initial_ms": 1_500,
+        "backoff_max_ms": 90_000,
+        "rate_period_ms": 60_000,
+        "group_rate_period_ms": 30_000,
+        "retention_ms": 3_600_000,
+    }
+    before = store.request("PUT", f"/queues/{QUEUE}", {**counts, **durations, "rate_limit": 1})["settings"]
+    driver.call("copy_settings", to=to, rate_limit=10)
+    assert store.request("GET", f"/queues/{to}")["settings"] == {**before, "rate_limit": 10}
 
 
 def test_idle_client_lets_the_process_exit(driver: Driver) -> None:

@@ -258,16 +258,3 @@ def test_cancelled_write_is_not_sent_later(driver: Driver, store: Store, proxy: 
         return store.record(key) is None
 
     until(run, "a write that was cancelled in time")
-
-
-@HTTP_ONLY
-def test_older_store_gets_single_writes(driver: Driver, proxy: Proxy) -> None:
-    proxy.inject("write", reject("PATH_NOT_FOUND"), ALWAYS, when=is_write_batch)
-
-    def rejected_batches() -> int:
-        proxy.requests.clear()
-        count_and_read(driver)
-        return len(proxy.seen("write", "PATH_NOT_FOUND"))
-
-    until(rejected_batches, "a batch")
-    until(lambda: not any(rejected_batches() for _ in range(3)), "the client to stop sending batches")

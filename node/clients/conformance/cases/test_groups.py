@@ -14,26 +14,26 @@ THROTTLED = {"then": "release", "delay_ms": LONG_MS, "pause_group": True}
 
 def test_group_rate_limit_throttles_each_group_alone(driver: Driver, store: Store) -> None:
     driver.call("set_group_rate", every_ms=LONG_MS)
-    assert store.request("GET", f"/queues/{QUEUE}", None)["rules"]["group_starts_per_ms"] == LONG_MS
+    assert store.request("GET", f"/queues/{QUEUE}", None)["settings"]["group_rate_period_ms"] == LONG_MS
     store.create("a1", "a2", group="acme")
     store.create("g1", "g2", group="globex")
-    assert [task["id"] for task in driver.claim(tasks_max=9)] == ["a1", "g1"]
+    assert [task["id"] for task in driver.claim(max_tasks=9)] == ["a1", "g1"]
     assert store.task("a2")["waits_for"] == "RATE"
     driver.call("set_group_rate", every_ms=200)
-    assert len(driver.claim(tasks_max=9)) == 2
+    assert len(driver.claim(max_tasks=9)) == 2
 
 
 def test_group_limits_override_those_of_the_queue(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"group_running_max": 1})
+    store.request("PUT", f"/queues/{QUEUE}", {"max_group_concurrency": 1})
     store.create("a1", "a2", "a3", "a4", group=ACME)
     store.create("g1", "g2", group="globex")
-    driver.call("set_group", group=ACME, running_max=9, starts_max=3, every_ms=LONG_MS)
-    assert {task["id"] for task in driver.claim(tasks_max=9)} == {"a1", "a2", "a3", "g1"}
+    driver.call("set_group", group=ACME, max_concurrency=9, rate_limit=3, every_ms=LONG_MS)
+    assert {task["id"] for task in driver.claim(max_tasks=9)} == {"a1", "a2", "a3", "g1"}
     largest = store.request("GET", f"/queues/{QUEUE}/groups")["groups"][0]
-    assert largest["limits"]["starts_per_ms"] == LONG_MS
-    groups = [(one["group"], one["running_max"], one["unfinished"]) for one in driver.call("groups")]
+    assert largest["settings"]["rate_period_ms"] == LONG_MS
+    groups = [(one["group"], one["max_concurrency"], one["unfinished"]) for one in driver.call("groups")]
     assert groups == [(ACME, 9, 4), ("globex", 0, 2)]
-    driver.call("set_group", group=ACME)
+    driver.call("set_group", group=ACME, max_concurrency=None, rate_limit=None)
     assert driver.call("groups", overridden=True) == []
 
 
@@ -41,7 +41,7 @@ def test_group_is_paused_until_resumed_or_for_a_time(driver: Driver, store: Stor
     store.create("a1", "a2", group=ACME)
     store.create("g1", group="globex")
     assert driver.call("pause_group", group=ACME)["paused"]
-    assert [task["id"] for task in driver.claim(tasks_max=9)] == ["g1"]
+    assert [task["id"] for task in driver.claim(max_tasks=9)] == ["g1"]
     assert not driver.call("resume_group", group=ACME)["paused"]
     assert driver.claim()[0]["id"] == "a1"
     start = time.monotonic()

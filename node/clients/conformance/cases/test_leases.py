@@ -20,15 +20,17 @@ def test_lease_is_renewed_during_a_long_poll(driver: Driver, store: Store, proxy
     # Four renewals outlast the first lease.
     proxy.until_seen("extend", "served", count=4)
     driver.call("finish", id="a")
-    assert store.until_state("a", "COMPLETED")["abandonments"] == 0
+    assert store.until_state("a", "COMPLETED")["lease_expirations"] == 0
 
 
 def test_blocked_handler_keeps_its_lease(driver: Driver, store: Store) -> None:
-    store.create("a", attempts_max=1)
+    store.create("a", max_attempts=1)
     driver.work({"block_ms": LEASE_MS + 1_000}, lease_ms=LEASE_MS)
-    until(lambda: store.task("a")["finished_ms"] or store.task("a")["abandonments"], "the attempt to end")
+    until(
+        lambda: store.task("a")["finished_ms"] or store.task("a")["lease_expirations"], "the attempt to end"
+    )
     task = store.task("a")
-    assert (task["state"], task["abandonments"]) == ("COMPLETED", 0)
+    assert (task["state"], task["lease_expirations"]) == ("COMPLETED", 0)
 
 
 @pytest.mark.http_only("the call stream combines concurrent renewals into one write")
@@ -53,15 +55,15 @@ def test_lease_is_renewed_at_once_after_a_long_wait(driver: Driver, store: Store
 
 
 def test_lost_lease_cancels_only_its_handler(driver: Driver, store: Store, proxy: Proxy) -> None:
-    # As with an older store, only a regular renewal finds the loss.
-    proxy.inject("check_leases", reject("PATH_NOT_FOUND"), ALWAYS)
+    # Without lease checks, only a regular renewal finds the loss.
+    proxy.inject("check_leases", reject("NOT_READY"), ALWAYS)
     store.create("lost", "kept")
     driver.work(HOLD, concurrency=2, lease_ms=LEASE_MS)
     driver.until_event("started", count=2)
     store.request("POST", "/tasks/lost:cancel", {})
     driver.until_event("cancelled", id="lost")
     driver.call("finish", id="kept")
-    assert store.until_state("kept", "COMPLETED")["abandonments"] == 0
+    assert store.until_state("kept", "COMPLETED")["lease_expirations"] == 0
     assert store.task("lost")["state"] == "CANCELLED"
 
 

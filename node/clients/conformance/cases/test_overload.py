@@ -72,7 +72,7 @@ def test_result_waits_block_neither_calls_nor_each_other(driver: Driver, store: 
 
 def test_claims_block_neither_calls_nor_each_other(driver: Driver, store: Store, proxy: Proxy) -> None:
     start = time.monotonic()
-    claim = {"tasks_max": 1, "wait_ms": WAIT_MS, "lease_ms": LONG_MS}
+    claim = {"max_tasks": 1, "wait_ms": WAIT_MS, "lease_ms": LONG_MS}
     start_waits(driver, proxy, "claim", WAITS, "claim", queue="empty", **claim)
     assert_other_calls_work(driver)
     last = driver.send("claim", **claim)
@@ -139,7 +139,7 @@ def test_idle_connection_that_the_member_closes_is_replaced(driver: Driver, prox
 def test_result_that_does_not_fit_fails_the_attempt(
     driver: Driver, store: Store, proxy: Proxy, *, is_per_item: bool
 ) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"retry_ms_first": LONG_MS})
+    store.request("PUT", f"/queues/{QUEUE}", {"backoff_initial_ms": LONG_MS})
     store.create("a")
     proxy.inject("complete", reject("QUEUE_FULL", is_per_item=is_per_item), ALWAYS)
     driver.work()

@@ -37,6 +37,14 @@ def test_token_is_reloaded_on_change(case: Case, client: str, proxy: Proxy, toke
     until(lambda: sent_token() == "the-second-secret", "the new token")
 
 
+def test_token_file_may_start_with_a_byte_order_mark(
+    case: Case, client: str, proxy: Proxy, token: Path
+) -> None:
+    token.write_text("first-secret\r\n", encoding="utf-8-sig")
+    case.start(client, token_file=token).call("stats")
+    assert proxy.requests[-1].token == "first-secret"
+
+
 def test_expired_token_is_reloaded_and_retried_once(
     case: Case, client: str, proxy: Proxy, token: Path
 ) -> None:

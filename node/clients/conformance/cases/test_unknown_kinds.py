@@ -17,7 +17,7 @@ NO_HANDLER = 'no handler for kind "newer"'
 
 
 def test_kind_without_a_handler_waits_without_using_attempts(driver: Driver, store: Store) -> None:
-    store.create("a", kind="newer", attempts_max=1)
+    store.create("a", kind="newer", max_attempts=1)
     driver.work(scripts={"welcome": {}}, by_kind=True)
     assert store.until_state("a", "RETRYABLE")["attempts"] == 0
     until(lambda: "no handler for kind" in driver.stderr, "the warning")
@@ -25,19 +25,19 @@ def test_kind_without_a_handler_waits_without_using_attempts(driver: Driver, sto
 
 
 def test_waiting_spends_no_rate_limit_and_keeps_the_expiration(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"group_starts_max": 1, "group_starts_per_ms": LONG_MS})
+    store.request("PUT", f"/queues/{QUEUE}", {"group_rate_limit": 1, "group_rate_period_ms": LONG_MS})
     store.create("a", kind="newer", group="acme")
     driver.work(scripts={"welcome": {}}, by_kind=True)
     store.until_state("a", "RETRYABLE")
     store.create("known", kind="welcome", group="acme")
     store.until_state("known", "COMPLETED")
-    store.create("code", kind="newer", start_by_ms=time.time_ns() // 1_000_000 + 3_000)
+    store.create("code", kind="newer", expires_ms=time.time_ns() // 1_000_000 + 3_000)
     assert store.until_state("code", "DISCARDED")["attempts"] == 0
 
 
 def test_task_waits_only_once_unless_it_is_redriven(driver: Driver, store: Store) -> None:
     for task_id, error in ("waited", NO_HANDLER), ("failed", "no route"):
-        store.create(task_id, kind="newer", attempts_max=2)
+        store.create(task_id, kind="newer", max_attempts=2)
         body = {"lease_token": driver.claim()[0]["lease_token"], "error": error, "retry_after_ms": LONG_MS}
         store.request("POST", f"/tasks/{task_id}:fail", body)
     store.request("POST", "/tasks:act", {"action": "RUN", "ids": ["waited", "failed"]})
@@ -54,24 +54,20 @@ def test_task_waits_only_once_unless_it_is_redriven(driver: Driver, store: Store
     [
         (2 * HOUR_MS, 0, "RETRYABLE"),
         (0, HOUR_MS, "DISCARDED"),
-        (0, None, "RETRYABLE"),
-        (2 * HOUR_MS, None, "DISCARDED"),
     ],
 )
-def test_hour_runs_from_creation_only_on_an_older_store(
-    driver: Driver, store: Store, proxy: Proxy, *, age_ms: int, unhandled_ms: int | None, state: str
+def test_hour_counts_only_the_wait_for_a_handler(
+    driver: Driver, store: Store, proxy: Proxy, *, age_ms: int, unhandled_ms: int, state: str
 ) -> None:
     def change(response: Any) -> None:
         task = response["tasks"][0]["task"]
         task.update(created_ms=task["created_ms"] - age_ms, unhandled_ms=unhandled_ms)
-        if unhandled_ms is None:
-            del task["unhandled_ms"]
 
-    store.create("a", kind="newer", attempts_max=1)
+    store.create("a", kind="newer", max_attempts=1)
     proxy.inject("claim", edit(change))
     driver.work(scripts={"welcome": {}}, by_kind=True)
     store.until_state("a", state)
     if state == "RETRYABLE":
         release = json.dumps(proxy.seen("release")[0].content)
-        assert ("unhandled" in release) == (unhandled_ms is not None)
-        assert "pause_group" not in release
+        assert "unhandled" in release
+        assert '"pause_group": true' not in release

@@ -15,7 +15,7 @@ HOLD: dict[str, object] = {"hold": "cancellable"}
 
 
 def test_handler_outcomes_settle_the_task(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"retry_ms_first": LONG_MS})
+    store.request("PUT", f"/queues/{QUEUE}", {"backoff_initial_ms": LONG_MS})
     failures = ["fail", "panic", "retry", "discard"]
     scripts = {
         then: {"then": then, "message": f"{then} on purpose", "delay_ms": 100 * LONG_MS}
@@ -37,13 +37,13 @@ def test_handler_outcomes_settle_the_task(driver: Driver, store: Store) -> None:
 
 
 def test_long_error_is_truncated(driver: Driver, store: Store) -> None:
-    store.create("a", attempts_max=1)
+    store.create("a", max_attempts=1)
     driver.work({"then": "fail", "message": "€" * 5_000})
     assert "€" * 1_000 in store.until_state("a", "DISCARDED")["error"]
 
 
 def test_oversized_result_fails_only_its_task(driver: Driver, store: Store) -> None:
-    store.create("large", payload="x" * 70_000, attempts_max=1)
+    store.create("large", payload="x" * 70_000, max_attempts=1)
     store.create("small")
     driver.work(concurrency=2)
     assert "result" in store.until_state("large", "DISCARDED")["error"]
@@ -51,7 +51,7 @@ def test_oversized_result_fails_only_its_task(driver: Driver, store: Store) -> N
 
 
 def test_payload_of_another_type_is_retried(driver: Driver, store: Store) -> None:
-    store.request("PUT", f"/queues/{QUEUE}", {"retry_ms_first": LONG_MS})
+    store.request("PUT", f"/queues/{QUEUE}", {"backoff_initial_ms": LONG_MS})
     store.create("newer", payload={"n": "seven"})
     store.create("known", payload={"n": 7})
     driver.work(typed=True)
@@ -114,7 +114,7 @@ def test_tasks_of_a_killed_worker_run_again(case: Case, driver: Driver, store: S
     driver.until_event("started")
     driver.kill()
     case.start(driver.client).work()
-    assert store.until_state("a", "COMPLETED")["abandonments"] >= 1
+    assert store.until_state("a", "COMPLETED")["lease_expirations"] >= 1
 
 
 def test_sigterm_stops_claims_and_lets_handlers_finish(driver: Driver, store: Store, proxy: Proxy) -> None:
@@ -139,7 +139,7 @@ def test_tasks_are_released_after_the_grace_period(driver: Driver, store: Store,
     driver.process.terminate()
     driver.value(work)
     task = store.task("a")
-    assert (task["state"], task["attempts"], task["abandonments"]) == ("AVAILABLE", 0, 0)
+    assert (task["state"], task["attempts"], task["lease_expirations"]) == ("AVAILABLE", 0, 0)
     if hold == "cancellable":
         driver.until_event("cancelled", id="a")
 

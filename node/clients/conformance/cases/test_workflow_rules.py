@@ -89,11 +89,11 @@ def test_invalid_workflows_are_rejected_by_the_client(backend: Backend, case: Ca
 
 
 def test_settings_are_kept(backend: Backend) -> None:
-    backend.driver.call("set_queue", running_max=5)
+    backend.driver.call("set_queue", max_concurrency=5)
     backend.driver.call("set_group_rate", every_ms=1_000)
-    assert backend.driver.call("queue")["running_max"] == 5
-    assert backend.driver.call("queue", queue="another")["running_max"] == 0
-    assert backend.driver.call("set_group", group="acme", running_max=2)["running_max"] == 2
+    assert backend.driver.call("queue")["max_concurrency"] == 5
+    assert backend.driver.call("queue", queue="another")["max_concurrency"] == 0
+    assert backend.driver.call("set_group", group="acme", max_concurrency=2)["max_concurrency"] == 2
 
 
 @pytest.mark.parametrize("seed", range(2))

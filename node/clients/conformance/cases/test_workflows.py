@@ -1,12 +1,9 @@
 """What workflows need a store for: retries, cancels, conflicts and listings."""
 
-from __future__ import annotations
-
 import pytest
 
-from harness import grpc
 from harness.driver import Driver, as_json
-from harness.faults import edit, lose_response, reject
+from harness.faults import lose_response
 from harness.proxy import Proxy
 from harness.store import Store
 from harness.wait import until
@@ -19,7 +16,7 @@ ALL_ALWAYS = nodes(step("charge", unique_key="cart-7"), step("report", always=Tr
 def test_workflow_stops_at_a_failed_step_and_resumes(driver: Driver, store: Store) -> None:
     parts = [f"part-{number}" for number in reversed(range(150))]
     driver.call("create_workflow", steps=nodes(parts, "ship", step("notify", always=True)))
-    assert [task["id"] for task in driver.claim(tasks_max=1_000)] == parts
+    assert [task["id"] for task in driver.claim(max_tasks=1_000)] == parts
     for one in parts[1:]:
         driver.call("complete", id=one, result=as_json(one))
     driver.call("cancel", id=parts[0])
@@ -32,11 +29,11 @@ def test_workflow_stops_at_a_failed_step_and_resumes(driver: Driver, store: Stor
     assert driver.error("run_now", id="ship")["reason"] == "WRONG_STATE"
 
     assert driver.call("act_on_workflow", id="notify", action="RUN") == 2
-    assert [task["id"] for task in driver.claim(tasks_max=9)] == parts[:1]
+    assert [task["id"] for task in driver.claim(max_tasks=9)] == parts[:1]
     driver.call("complete", id=parts[0], result=as_json(parts[0]))
     assert driver.call("children", id="ship") == [[one, one] for one in parts]
     for one in "ship", "notify":
-        assert [task["id"] for task in driver.claim(tasks_max=9)] == [one]
+        assert [task["id"] for task in driver.claim(max_tasks=9)] == [one]
         driver.call("complete", id=one, result=as_json(1))
     assert driver.call("workflow", id=parts[5]) == ["notify", "COMPLETED", 152]
 
@@ -68,18 +65,6 @@ def test_workflow_of_always_steps_is_resent_safely(driver: Driver, store: Store,
     proxy.inject("write", lose_response)
     assert driver.call("create_workflow", steps=ALL_ALWAYS) == "report"
     assert [store.task(one)["needs_success"] for one in ("charge", "report")] == [True, False]
-    assert store.stats()["created_total"] == 2
-
-
-@pytest.mark.parametrize("reason", ["FEATURE_NOT_ACTIVE", "INVALID_FIELD"])
-def test_workflow_of_always_steps_needs_no_flag_on_an_older_store(
-    driver: Driver, store: Store, proxy: Proxy, reason: str
-) -> None:
-    proxy.inject("write", reject(reason))
-    assert driver.call("create_workflow", steps=ALL_ALWAYS) == "report"
-    assert not store.task("charge")["needs_success"]
-    # After an upgrade, a second delivery has the flag.
-    assert driver.call("create_workflow", steps=ALL_ALWAYS, exist_ok=True) == "report"
     assert store.stats()["created_total"] == 2
 
 
@@ -115,19 +100,12 @@ def test_workflows_are_listed_by_status(driver: Driver, store: Store) -> None:
         assert driver.call("workflow_status", id=status) == [status, failing, failing and "declined"]
 
 
-def test_status_filter_that_an_older_store_ignores_is_an_error(driver: Driver, proxy: Proxy) -> None:
-    without_status = edit(lambda _: None, (1, grpc.encode((1, "order-7"))))
-    # Over HTTP, such a store rejects the unknown parameter.
-    proxy.inject("list_workflows", without_status if driver.client == "rust" else reject("INVALID_FIELD"))
-    assert driver.error("workflows", status="STUCK")["reason"] in {"FEATURE_NOT_ACTIVE", "INVALID_FIELD"}
-
-
 def test_retry_resumes_every_branch_without_repeating_the_cleanup(driver: Driver) -> None:
     steps = nodes("charge", step("unlock", cleanup=True), ["ship", "invoice"], "notify")
     driver.call("create_workflow", steps=steps)
 
     def complete(*ids: str) -> None:
-        assert {task["id"] for task in driver.claim(tasks_max=9)} == set(ids)
+        assert {task["id"] for task in driver.claim(max_tasks=9)} == set(ids)
         for one in ids:
             driver.call("complete", id=one, result=as_json(1))
 

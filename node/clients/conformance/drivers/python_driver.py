@@ -62,8 +62,13 @@ def describe(task: Task) -> dict[str, object]:
 
 def describe_group(group: Group) -> dict[str, object]:
     """Convert a group to the protocol's form."""
-    limit = group.limits.get("running_max", 0)
-    return {"group": group.name, "paused": group.paused, "running_max": limit, "unfinished": group.unfinished}
+    limit = group.settings["max_concurrency"] or 0
+    return {
+        "group": group.name,
+        "paused": group.paused,
+        "max_concurrency": limit,
+        "unfinished": group.unfinished,
+    }
 
 
 def steps(queue: str, node: Command) -> Steps:
@@ -75,11 +80,15 @@ def steps(queue: str, node: Command) -> Steps:
     return step(queue, node.get("id", ""), **node)
 
 
+def given(command: Command, **names: str) -> Any:
+    """Return a keyword argument for each of these fields that the command has. Durations become seconds."""
+    values = {name: command[field] for name, field in names.items() if field in command}
+    return {name: value / 1_000 if names[name].endswith("_ms") else value for name, value in values.items()}
+
+
 def options(command: Command) -> Any:
     """Return the task options in a command."""
-    durations = {"start": "delay_ms", "run_max": "timeout_ms"}
-    seconds = {name: command[field] / 1_000 for name, field in durations.items() if field in command}
-    return {name: command[name] for name in ("id", "kind", "priority") if name in command} | seconds
+    return given(command, id="id", kind="kind", priority="priority", delay="delay_ms", timeout="timeout_ms")
 
 
 class Driver:
@@ -123,7 +132,7 @@ class Driver:
         store = self._store.from_any_member() if command.get("any_member") else self._store
         queue = command["queue"]
         task_id, key, name = (command.get(field, "") for field in ("id", "key", "name"))
-        lease = command.get("lease_ms", 0) / 1_000
+        lease = given(command, lease="lease_ms").get("lease")
         match command["call"]:
             case "create":
                 created = await store.create(queue, from_data(command["payload"]), **options(command))
@@ -142,7 +151,7 @@ class Driver:
                 ]
             case "claim":
                 wait = command["wait_ms"] / 1_000
-                tasks = await store.claim(queue, tasks_max=command["tasks_max"], wait=wait, lease=lease)
+                tasks = await store.claim(queue, max_tasks=command["max_tasks"], wait=wait, lease=lease)
                 self._claimed |= {task.id: task for task in tasks}
                 return [describe(task) for task in tasks]
             case "extend":
@@ -158,23 +167,23 @@ class Driver:
             case "result":
                 return to_data(await store.result(task_id, timeout=None))
             case "tasks":
-                return [task.id for task in await store.tasks(queue, limit=None)]
+                return [task.id for task in await store.tasks(queue, **given(command, group="group"))]
             case "cancel" | "run_now" | "delete_task" as call:
                 await getattr(store, call)(task_id)
             case "act":
-                return await store.act(command["action"], queue, states=command["state"])
+                filters = given(command, states="state", group="group", all="all")
+                return await store.act(command["action"], queue, **filters)
             case "queue":
                 found = await store.queue(queue)
-                return {"paused": found.paused, "running_max": found.rules["running_max"]}
+                return {"paused": found.paused, "max_concurrency": found.settings["max_concurrency"] or 0}
             case "create_workflow":
                 parts = [steps(queue, node) for node in command["steps"]]
                 return await store.create_workflow(*parts, exist_ok=command.get("exist_ok", False))
             case "child_results":
                 return await TypedQueue(queue, kind=command.get("kind", "")).child_results(store, task_id)
             case "workflows":
-                states, statuses = command.get("state", ()), command.get("status", ())
                 fields = "id", "state", "failed_step", "status", "failing_step"
-                workflows = await store.workflows(states=states, statuses=statuses, limit=None)
+                workflows = await store.workflows(**given(command, states="state", statuses="status"))
                 return [{field: getattr(one, field) for field in fields} for one in workflows]
             case "workflow_status":
                 workflow = await store.workflow(task_id)
@@ -189,42 +198,52 @@ class Driver:
             case "act_on_workflow":
                 return await store.act_on_workflow(command["action"], task_id)
             case "set_group_rate":
-                await store.set_queue(queue, group_starts_max=1, group_starts_per=command["every_ms"] / 1_000)
+                await store.set_queue(
+                    queue, group_rate_limit=1, group_rate_period=command["every_ms"] / 1_000
+                )
             case "set_group":
-                limits = {limit: command.get(limit, 0) for limit in ("running_max", "starts_max")}
-                limits["starts_per"] = command.get("every_ms", 0) / 1_000
+                limits = given(
+                    command,
+                    max_concurrency="max_concurrency",
+                    rate_limit="rate_limit",
+                    rate_period="every_ms",
+                )
                 return describe_group(await store.set_group(queue, command["group"], **limits))
             case "pause_group":
-                duration = command.get("delay_ms", 0) / 1_000 or None
-                return describe_group(await store.pause_group(queue, command["group"], duration))
+                duration = given(command, duration="delay_ms")
+                return describe_group(await store.pause_group(queue, command["group"], **duration))
             case "resume_group":
                 return describe_group(await store.resume_group(queue, command["group"]))
             case "groups":
-                groups = await store.groups(queue, overridden=command.get("overridden", False), limit=None)
+                groups = await store.groups(queue, overridden=command.get("overridden", False))
                 return [describe_group(group) for group in groups]
             case "set_queue":
-                await store.set_queue(queue, running_max=command["running_max"])
+                await store.set_queue(queue, max_concurrency=command["max_concurrency"])
+            case "copy_settings":
+                settings = (await store.queue(queue)).settings
+                settings["rate_limit"] = command["rate_limit"]
+                await store.set_queue(command["to"], **settings)
             case "stats":
                 return await store.stats(queue)
             case "queues":
-                return [one.name for one in await store.queues(limit=None)]
+                return [one.name for one in await store.queues()]
             case "namespaces":
-                listed = await store.namespaces(limit=None)
+                listed = await store.namespaces()
                 return [{"namespace": one.name, "memory_bytes": one.memory.used_bytes} for one in listed]
             case "pause" | "resume" | "delete_queue" as call:
                 await getattr(store, call)(queue)
             case "set_schedule":
                 every = command["every_ms"] / 1_000
                 await store.set_schedule(name, queue, from_data(command["payload"]), every=every)
-            case "schedule":
-                schedule = await store.schedule(name)
+            case "schedule" | "pause_schedule" | "resume_schedule" as call:
+                schedule = await getattr(store, call)(name)
                 return {
                     "queue": schedule.queue,
                     "every_ms": schedule.every * 1_000,
                     "paused": schedule.paused,
                 }
             case "schedules":
-                return [one.name for one in await store.schedules(limit=None)]
+                return [one.name for one in await store.schedules()]
             case "run_schedule":
                 return {"id": (await store.run_schedule(name)).id}
             case "delete_schedule":
@@ -233,18 +252,19 @@ class Driver:
                 record = await store.record(key)
                 return record and {"value": json.dumps(record.json), "revision": str(record.revision)}
             case "records":
-                return [one.key for one in await store.records(command["prefix"], limit=None)]
+                return [one.key for one in await store.records(command["prefix"])]
             case "put":
-                return str(await store.put(key, json.loads(command["value"])))
+                return str(await store.put(key, json.loads(command["value"]), **given(command, ttl="ttl_ms")))
             case "delete":
                 await store.delete(key)
             case "add":
                 return str(await store.add(key, int(command["by"])))
-            case "write":
-                written = await store.write(
+            case "write" | "commit" as call:
+                write = store.write if call == "commit" else store.try_write
+                written = await write(
                     Put(key, json.loads(command["value"])),
                     Create(queue, NewTask(from_data(command["payload"]))),
-                    when=[Unchanged(key, int(command["revision"]))],
+                    when=[Unchanged(key, int(command["revision"]))] if "revision" in command else [],
                 )
                 return {"done": written.done}
             case "lock":

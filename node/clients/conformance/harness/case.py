@@ -44,10 +44,9 @@ class Case:
         **settings: str | Path,
     ) -> Driver:
         """Start a driver, by default behind the case's proxy. `ca_file` sets `TASKSTORE_CA_FILE`."""
-        settings |= {
-            "endpoints": ",".join(endpoints or [self.proxy.endpoint]),
-            "namespace": self._store.namespace,
-        }
+        settings["namespace"] = self._store.namespace
+        if endpoints or "credentials_dir" not in settings:
+            settings["endpoints"] = ",".join(endpoints or [self.proxy.endpoint])
         variables = {f"TASKSTORE_{name.upper()}": str(value) for name, value in settings.items()}
         variables |= {"DRIVER_DEADLINE_MS": str(deadline_ms), **(environment or {})}
         driver = Driver(client, variables, self._directory / f"driver-{len(self._drivers)}.log")

@@ -121,8 +121,7 @@ class Cluster:
             self.members.append(
                 Member(self._directory / f"m{number}", self.authority, self.incarnation, number)
             )
-        operator = self.tls("h2")
-        operator.load_cert_chain(*self.authority.issue(f"operator.{CLUSTER_ID}.taskstore"))
+        operator = self.operator
         for member in self.members:
             member.admin(operator, "Format", grpc.encode((1, member.identity)))
         voters = grpc.encode(*((1, grpc.encode((1, one.id), (2, one.host))) for one in self.members))
@@ -135,6 +134,13 @@ class Cluster:
         context = ssl.create_default_context(cafile=self.authority.file)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.set_alpn_protocols([protocol])
+        return context
+
+    @cached_property
+    def operator(self) -> ssl.SSLContext:
+        """The TLS context for the admin port."""
+        context = self.tls("h2")
+        context.load_cert_chain(*self.authority.issue(f"operator.{CLUSTER_ID}.taskstore"))
         return context
 
     @cached_property
@@ -153,8 +159,8 @@ class Cluster:
 
         return until(find, "a leader")
 
-    def request(self, method: str, path: str, body: object = None) -> Any:
-        """Send a request without any client under test, until a member serves it. It must succeed."""
+    def request(self, method: str, path: str, body: object = None, *, is_valid: bool = True) -> Any:
+        """Send a request without any client under test, until a member serves it or rejects it."""
         members = itertools.cycle(self.members)
 
         def attempt() -> tuple[int, bytes] | None:
@@ -172,5 +178,5 @@ class Cluster:
             return None
 
         status, content = until(attempt, f"{method} {path}")
-        assert status < 300, content
+        assert (status < 300) == is_valid, content
         return json.loads(content)

@@ -128,7 +128,7 @@ class Driver:
 
     def claim(self, **arguments: object) -> Any:
         """Claim tasks: by default one, without waiting."""
-        return self.call("claim", **{"tasks_max": 1, "wait_ms": 0, "lease_ms": LONG_MS, **arguments})
+        return self.call("claim", **{"max_tasks": 1, "wait_ms": 0, "lease_ms": LONG_MS, **arguments})
 
     def work(self, script: dict[str, object] | None = None, call: str = "work", **arguments: object) -> int:
         """Start a worker that runs this script for tasks without a kind."""

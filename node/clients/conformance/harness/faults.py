@@ -63,6 +63,8 @@ class Rejected(NamedTuple):
     """Whether a batch of settles over HTTP/1.1 succeeds, with this error for each item."""
     is_html: bool = False
     """Whether the body is a reverse proxy's error page."""
+    parameter: str = ""
+    """The query parameter that the error calls unknown."""
 
 
 class Status(NamedTuple):
@@ -74,13 +76,11 @@ class Status(NamedTuple):
 
 STATUSES = {
     "COMPACTED": Status(410, 11),
-    "FEATURE_NOT_ACTIVE": Status(501, 12),
     "INVALID_FIELD": Status(400, 3),
     "NOT_ALLOWED": Status(403, 7),
     "NOT_READY": Status(503, 14),
     "NO_LEADER": Status(503, 14),
     "OUTCOME_UNKNOWN": Status(504, 4),
-    "PATH_NOT_FOUND": Status(404, 12),
     "QUEUE_FULL": Status(429, 8),
     "QUOTA": Status(429, 8),
     "TOKEN_EXPIRED": Status(401, 16),
@@ -118,6 +118,11 @@ async def drop(_: Forward) -> Response:
 async def too_large(_: Forward) -> Response:
     """Respond as a reverse proxy does to a body over its limit."""
     return Rejected("TOO_LARGE", is_html=True)
+
+
+async def unknown_api_version(_: Forward) -> Response:
+    """Respond as a store of API version 1 does to every request of an HTTP client."""
+    return Rejected("INVALID_FIELD", parameter="api_version")
 
 
 def delay(seconds: float) -> Fault:

@@ -14,6 +14,8 @@ from . import flow_control, grpc, operations
 from .cluster import Cluster
 from .faults import STATUSES, Forward, Rejected, Request, Response, Served
 
+API_VERSION = "2"
+"""What every HTTP request of a client must name in its query."""
 WAIT_FIELDS = {"changes": 4, "claim": 5, "get": 5, "write": 5}
 """The field number of `wait_ms` in each request that has it."""
 
@@ -73,6 +75,13 @@ class HttpRelay(Relay):
             *(["connection: close"] if response.closes else []),
         ]
         problem = {"status": status, "reason": response.reason, "detail": "rejected by the proxy"}
+        if response.parameter:
+            bound = "is not a parameter of this path"
+            problem |= {
+                "detail": f"{response.parameter} {bound}",
+                "field": response.parameter,
+                "bound": bound,
+            }
         self.to_client.write(_message("\r\n".join(lines).encode(), json.dumps(problem).encode()))
         if response.closes:
             self.to_client.close()
@@ -86,7 +95,10 @@ class HttpRelay(Relay):
     def _parse(self, head: bytes, body: bytes) -> Request:
         method, target, _ = head.decode().split(" ", 2)
         operation = operations.of_route(self.cluster.openapi, method, target)
-        content: Any = json.loads(body) if body else dict(parse_qsl(target.partition("?")[2]))
+        query = dict(parse_qsl(target.partition("?")[2]))
+        version = query.pop("api_version", None)
+        assert version == API_VERSION, f"{method} {target} lacks api_version={API_VERSION}"
+        content: Any = json.loads(body) if body else query
         wait_ms = int(content.pop("wait_ms", 0))
         actions = [action for settle in content.get("settles", []) for action in settle]
         incarnation = int(_header(head, "taskstore-incarnation") or 0)

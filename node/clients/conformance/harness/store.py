@@ -23,6 +23,10 @@ class Store:
         """Send a request for a path in the namespace."""
         return self.cluster.request(method, f"/v1/namespaces/{self.namespace}{path}", body)
 
+    def rejection(self, method: str, path: str, body: object = None) -> Any:
+        """Send a request that must fail, and return the problem."""
+        return self.cluster.request(method, f"/v1/namespaces/{self.namespace}{path}", body, is_valid=False)
+
     def create(self, *ids: str, queue: str = QUEUE, payload: object = 1, **fields: object) -> None:
         """Create tasks with a JSON payload."""
         tasks = [{"id": one, "json": payload, "content_type": "application/json", **fields} for one in ids]

@@ -37,12 +37,13 @@ var reasons = map[taskstore.Wait]string{
 	taskstore.WaitGroupLimit: "a concurrency limit",
 	taskstore.WaitRate:       "a rate limit",
 	taskstore.WaitTurn:       "the tasks ahead",
+	taskstore.WaitIsolation:  "crash isolation",
 }
 
 // A clock skips time, by ending timers early in the order in which they are due. Each of its steps skips at most once,
 // and only if the workers of the given queues are idle.
 //
-// The store's clock stays real, because other clients compute delays and ids from theirs. Time is skipped only after
+// The store's clock stays real, because other clients compute times and ids from theirs. Time is skipped only after
 // reading all timers, so a timer that is new to this clock was set after the previous skip.
 type clock struct {
 	// Concurrent calls of Drain take turns.
@@ -272,7 +273,7 @@ func (c *clock) runNow(ctx context.Context, ids []string) error {
 	if err != nil {
 		return err
 	}
-	url := c.endpoint + "/v1/namespaces/" + c.namespace + "/tasks:act"
+	url := c.endpoint + "/v1/namespaces/" + c.namespace + "/tasks:act?" + v1.VersionQuery
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return err

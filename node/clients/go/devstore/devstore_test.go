@@ -99,7 +99,7 @@ func TestAdvanceRunsOnlyWhatIsDue(t *testing.T) {
 		polls = append(polls, err == nil)
 		return taskstore.Release(time.Hour)
 	})
-	open := taskstore.Put{Key: "open", Value: 1, TTL: 150 * time.Minute}
+	open := taskstore.Put{Key: "open", Value: 1, TTL: new(150 * time.Minute)}
 	_, err := server.Store.Write(ctx, taskstore.Transaction{Effects: []taskstore.Effect{open}})
 	ok(t, err)
 	create(t, server.Store, "poll", taskstore.Options{Delay: time.Hour})
@@ -126,7 +126,7 @@ func TestDrainSkipsATimedGroupPauseAndNamesAnEndlessOne(t *testing.T) {
 	ok(t, server.Drain(ctx, worker, "notices"))
 	equal(t, ran, "acme", "globex", "acme", "acme")
 
-	_, err := server.Store.PauseGroup(ctx, "notices", "acme", 0)
+	_, err := server.Store.PauseGroupUntilResumed(ctx, "notices", "acme")
 	ok(t, err)
 	create(t, server.Store, "hook", taskstore.Options{ID: "stuck", Group: "acme"})
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
@@ -135,4 +135,22 @@ func TestDrainSkipsATimedGroupPauseAndNamesAnEndlessOne(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "1 waiting for a paused queue or group (task stuck of group acme)") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestHandlerCanRepeatADelayedCreate(t *testing.T) {
+	ctx, server := t.Context(), Start(t)
+	var ran []string
+	worker := notifier(server, func(ctx context.Context, task *task) error {
+		if ran = append(ran, task.Payload); task.Payload == "reminder" {
+			return nil
+		}
+		create(t, server.Store, "reminder", taskstore.Options{ID: "reminder", Delay: day})
+		if task.Attempts == 1 {
+			return taskstore.RetryAfter(errors.New("failed after the create"), 2*day)
+		}
+		return nil
+	})
+	create(t, server.Store, "welcome", taskstore.Options{})
+	ok(t, server.Drain(ctx, worker, "notices"))
+	equal(t, ran, "welcome", "reminder", "welcome")
 }

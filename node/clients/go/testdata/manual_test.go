@@ -24,4 +24,7 @@ func TestExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if _, err := examples.Erase(ctx, store, ""); !errors.Is(err, taskstore.ErrInvalid) {
+		t.Fatal(err)
+	}
 }

@@ -1,25 +1,21 @@
 """Brokers for fault injection: a store of three members, Redis, and Redis with Sentinel."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal
 import subprocess
 import urllib.request
+from collections.abc import Mapping
 from contextlib import closing, suppress
 from http import HTTPStatus
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from conftest import Member, free_ports, taskstore_binary, until
 from redis import Redis, RedisError
 
 from taskstore import Store
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 BENCH_SECONDS = 600
 LONG_DEADLINE = "deadline=30"
@@ -89,7 +85,7 @@ class Cluster:
         command = [
             taskstore_binary(),
             "bench",
-            "--rows=cycle",
+            "--scenarios=cycle",
             "--clients=4",
             f"--seconds={BENCH_SECONDS}",
         ]
@@ -224,8 +220,7 @@ class ThreeRedis:
                 sentinel down-after-milliseconds shop 600000
                 sentinel failover-timeout shop 5000
             """)
-            sentinel = RedisServer(directory / f"sentinel{number}", "--sentinel", file=file)
-            self._servers.append(sentinel)
+            self._servers.append(RedisServer(directory / f"sentinel{number}", "--sentinel", file=file))
         sentinels = self._servers[-3:]
         for one in sentinels:
             until(lambda one=one: self._known(one) == len(sentinels) - 1, "the other sentinels")
@@ -239,8 +234,8 @@ class ThreeRedis:
         return int(facts[name])
 
     @staticmethod
-    def _known(sentinel: RedisServer) -> int:
-        facts: Any = sentinel.client.execute_command("SENTINEL", "SENTINELS", "shop")
+    def _known(server: RedisServer) -> int:
+        facts: Any = server.client.execute_command("SENTINEL", "SENTINELS", "shop")
         return len(facts)
 
     def left(self) -> int:
@@ -256,8 +251,8 @@ class ThreeRedis:
 
     def miss_the_primary(self) -> None:
         """Let the sentinels choose another primary if this one is silent for a second."""
-        for sentinel in self._servers[3:]:
-            sentinel.client.execute_command("SENTINEL", "SET", "shop", "down-after-milliseconds", 1_000)
+        for server in self._servers[3:]:
+            server.client.execute_command("SENTINEL", "SET", "shop", "down-after-milliseconds", 1_000)
 
     def close(self) -> None:
         for server in self._servers:

@@ -1,7 +1,5 @@
 """Fixtures that run real members and worker processes."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import inspect
@@ -19,18 +17,14 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
 
 import pytest
+lazy import uvloop
 
 from taskstore import Store, clock
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
-T = TypeVar("T")
 
 TIMEOUT = 120.0
 """Upper limit for any wait in a test."""
@@ -189,7 +183,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if item not in left_out]
 
 
-def sample(config: pytest.Config, tests: Sequence[T]) -> Sequence[T]:
+def sample[T](config: pytest.Config, tests: Sequence[T]) -> Sequence[T]:
     """Return a quarter of the tests with `--sample`, and all of them without."""
     if (seed := config.getoption("--sample")) is None:
         return tests
@@ -205,8 +199,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 @pytest.fixture(autouse=True)
 def event_loop_name(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if getattr(request, "param", "") == "uvloop":
-        import uvloop  # noqa: PLC0415  Some test environments lack it.
-
         for module in asyncio, asyncio.events:
             monkeypatch.setattr(module, "new_event_loop", uvloop.new_event_loop)
 

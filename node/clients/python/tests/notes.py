@@ -1,15 +1,11 @@
 """Handlers that log to a file. They have their own module, because each handler process imports it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from taskstore import Task
+from taskstore import Task
 
 
 def note(task: Task) -> str:

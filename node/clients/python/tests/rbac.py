@@ -1,7 +1,5 @@
 """Stores with access rules. Each caller's token is in a file named after it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from textwrap import dedent

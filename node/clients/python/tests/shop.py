@@ -1,23 +1,19 @@
 """A Celery app and its processes, on any broker."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
 import subprocess
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from celery import Celery
 from conftest import until
 
 from taskstore import Store
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
 
 APP = """
 import asyncio, ctypes, json, os, time

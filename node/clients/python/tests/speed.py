@@ -5,25 +5,20 @@ fastest turn. `TASKSTORE` names the program of the store. It must be a release b
 themselves, and a create takes several times as long there.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING
 
 from brokers import RedisServer
 from celery import Celery
 from conftest import Member, until
 
 from taskstore import Store
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 CELERY = """
 import os, time

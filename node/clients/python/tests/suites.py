@@ -1,17 +1,12 @@
 """Runs third-party test suites, taken from the source distributions of the installed packages."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
 import tarfile
+from collections.abc import Mapping
 from importlib.metadata import version
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
+from pathlib import Path
 
 
 def source(package: str, directory: Path) -> Path:

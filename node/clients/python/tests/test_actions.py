@@ -1,17 +1,12 @@
-from __future__ import annotations
-
 import datetime
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from conftest import LEASE, TIMEOUT, until
 from test_worker import running_worker
 
-from taskstore import Add, Complete, Failure, Release, Settle, TaskNotFoundError, Worker
-
-if TYPE_CHECKING:
-    from taskstore import Store, Task
+from taskstore import Add, Complete, Failure, Release, Settle, Store, Task, TaskNotFoundError, Worker
 
 
 def test_cancel_and_retry(store: Store) -> None:
@@ -20,7 +15,7 @@ def test_cancel_and_retry(store: Store) -> None:
 
     @worker.handler("mail")
     def work(task: Task) -> str:
-        if task.abandonments or started.is_set():
+        if task.lease_expirations or started.is_set():
             return "sent"
         started.set()
         until(lambda: task.cancelled)
@@ -38,13 +33,13 @@ def test_cancel_and_retry(store: Store) -> None:
 
 def test_redrive_of_all_dead_letters(store: Store) -> None:
     store.create_many("mail", range(5))
-    store.settle([(task, Failure("no apples", discard=True)) for task in store.claim("mail", tasks_max=4)])
-    tomorrow = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=1)
+    store.settle([(task, Failure("no apples", discard=True)) for task in store.claim("mail", max_tasks=4)])
+    tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
     assert store.act("RUN", "mail", since=tomorrow) == 0
     assert store.act("RUN", "mail", states="RETRYABLE") == 0
     assert store.act("RUN", "mail", since=datetime.timedelta(days=1)) == 4
     assert store.act("DELETE", "mail", kind="other") == 0
-    assert store.act("CANCEL", "mail") == 5
+    assert store.act("CANCEL", "mail", all=True) == 5
     assert store.stats("mail")["cancelled"] == 5
 
 
@@ -76,7 +71,7 @@ def test_unique_key_deduplicates_waiting_tasks(store: Store) -> None:
     first = store.create("index", 1, unique_key="page-7")
     assert store.create("index", 2, unique_key="page-7") == (first.id, first.revision, True)
     last = store.create("index", 3, unique_key="page-7", replace=True)
-    [task] = store.claim("index", tasks_max=5)
+    [task] = store.claim("index", max_tasks=5)
     assert (task.id, task.payload, store.get(first.id).state) == (last.id, 3, "CANCELLED")
     store.settle([(task, Release(delay=60))])
     assert store.claim("index") == [], "the task waits"
@@ -98,13 +93,3 @@ def test_lists_and_bulk_actions_share_their_filters(store: Store) -> None:
     )
     assert (ids(after=3_600), ids(before=3_600)) == ("abc", "")
     assert store.act("RUN", "mail", error="no route", after=3_600) == 2
-
-
-@pytest.mark.parametrize(
-    "empty", [{"kind": ""}, {"kind": None}, {"states": []}, {"labels": []}, {"group": ""}]
-)
-def test_an_empty_filter_deletes_nothing(store: Store, empty: dict[str, Any]) -> None:
-    created = store.create("mail")
-    with pytest.raises(ValueError, match="must not be empty"):
-        store.act("DELETE", "mail", **empty)
-    assert store.get(created.id).state == "AVAILABLE"

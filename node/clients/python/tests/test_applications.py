@@ -1,24 +1,19 @@
 """Timeouts, progress, logs and health, beyond what the conformance suite can see."""
 
-from __future__ import annotations
-
+import json
 import threading
 import time
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import pytest
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, Member, WorkerProcess, until
 from test_worker import HEAD, TAIL, running_worker
 
 from taskstore import AsyncStore, Failure, Release, Store, Task, Worker
 from taskstore.transport.retry import RequestFailure, Response
 from taskstore.worker import engine
 from taskstore.worker.failures import describe
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import Member, WorkerProcess
 
 
 def test_handler_can_return_a_response_of_the_store(store: Store) -> None:
@@ -53,8 +48,8 @@ def work(task: Task) -> bool:
     return True
 {TAIL}""")
     # On a slow machine, the store can end an attempt first.
-    store.set_queue(processes, retry_first=0.01, retry_max=0.01)
-    assert store.result(store.create(processes, run_max=3).id, TIMEOUT) is True
+    store.set_queue(processes, backoff_initial=0.01, backoff_max=0.01)
+    assert store.result(store.create(processes, timeout=3).id, TIMEOUT) is True
     assert "lost" not in worker.output.read_text().lower()
 
 
@@ -71,8 +66,9 @@ def test_failures_are_logged_once_with_their_fields(store: Store, caplog: pytest
         return {1} if task.kind == "TypeError" else "x" * 100_000
 
     kinds = ["Failure", "StoreError", "TimeoutError", "TypeError"]
+    timeouts: dict[str, Any] = {"TimeoutError": {"timeout": 5}}
     for kind in kinds:
-        store.create("mail", id=kind, kind=kind, attempts_max=1, run_max=5 if kind == "TimeoutError" else 0)
+        store.create("mail", id=kind, kind=kind, max_attempts=1, **timeouts.get(kind, {}))
     with running_worker(worker):
         until(lambda: store.stats("mail")["discarded"] == len(kinds))
     records: list[Any] = sorted((one for one in caplog.records if one.exc_info), key=lambda one: one.message)
@@ -82,10 +78,9 @@ def test_failures_are_logged_once_with_their_fields(store: Store, caplog: pytest
     assert "lost" not in caplog.text.lower()
 
 
-@pytest.mark.skipif("sys.version_info < (3, 11)")
 def test_stored_error_has_its_causes() -> None:
     error = RuntimeError("outer")
-    error.__cause__ = ExceptionGroup("both", [KeyError("inner"), error])  # noqa: F821
+    error.__cause__ = ExceptionGroup("both", [KeyError("inner"), error])
     assert describe(error).startswith("RuntimeError: outer\ncaused by ExceptionGroup: both")
     assert "caused by KeyError: 'inner'" in describe(error)
 
@@ -98,7 +93,7 @@ def test_progress_is_rate_limited_and_cannot_cost_the_lease(
     send = AsyncStore._send
 
     async def record(self: AsyncStore, attempt: Any) -> Any:
-        if b'"progress"' in attempt.content:
+        if json.loads(attempt.content).get("progress"):
             sent.append(time.monotonic())
         return await send(self, attempt)
 
@@ -153,7 +148,7 @@ def work(task: Task) -> None:
     worker.stop()
 
 with freeze_time("2024-02-29"):
-    assert store.get(store.create("later", start=600).id).state == "SCHEDULED"
+    assert store.get(store.create("later", delay=600).id).state == "SCHEDULED"
     store.create("mail")
     worker.run()
 """)

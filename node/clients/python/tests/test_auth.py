@@ -1,25 +1,17 @@
 """Token authentication and authorization."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Iterator
 from contextlib import nullcontext
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import pytest
+from conftest import Member
 from rbac import RbacMember
 
 from taskstore import NotAllowedError, Store
 from taskstore.transport.auth import auth_header
-from taskstore.transport.retry import Response
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
-    from conftest import Member
-
-    from taskstore.transport.retry import Attempt, NoResponse
+from taskstore.transport.retry import Attempt, NoResponse, Response
 
 
 @pytest.fixture
@@ -49,6 +41,16 @@ def test_token_grants_only_its_permissions(rbac_member: Member, tmp_path: Path) 
         file.write_text("mailer" * 16)
         (task,) = store.claim("mail")
         store.complete(task)
+
+
+def test_token_file_must_be_utf_8(rbac_member: Member, tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    with Store(rbac_member.endpoint, token_file=file) as store:
+        file.write_text("web" * 16 + "\r\n", encoding="utf-8-sig")
+        store.create("mail", 1)
+        file.write_text("web" * 16, encoding="utf-16")
+        with pytest.raises(NotAllowedError, match="must be one line of printable ASCII"):
+            store.create("mail", 1)
 
 
 @pytest.mark.parametrize("is_renewed", [True, False])

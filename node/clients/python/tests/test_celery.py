@@ -1,22 +1,22 @@
 """Celery against a real store. `test_celery_vs_redis` compares failure modes with Redis."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os
 import sys
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Iterator
 from contextlib import closing
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 from uuid import uuid4
 
 import pytest
 from celery import Celery, chain, chord, group
-from conftest import LEASE, TIMEOUT, free_ports, simulated_waits, until
+from conftest import LEASE, TIMEOUT, Member, free_ports, simulated_waits, until
 from kombu import Connection, Exchange, Queue
 from kombu.exceptions import OperationalError
 from shop import Shop, kill
@@ -25,12 +25,7 @@ from taskstore import Store
 from taskstore.celery import bindings
 from taskstore.celery.consumer import Consumer
 from taskstore.celery.url import StoreUrl
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from conftest import Member
+from taskstore.v1 import CLAIM_QUEUES_MAX
 
 
 class StoreShop(Shop):
@@ -87,10 +82,10 @@ def test_every_pool_runs_workflows_and_renews_leases(tmp_path: Path, member: Mem
         # This lease starts later, so it expires only after the worker's would have.
         shop.store.create("clock", id="clock")
         shop.store.claim("clock", lease=LEASE + 1)
-        until(lambda: shop.store.get("clock").abandonments)
+        until(lambda: shop.store.get("clock").lease_expirations)
         fifo.write_text("")
         blocked.get(timeout=TIMEOUT)
-        assert shop.store.stats("celery")["abandoned_total"] == 0
+        assert shop.store.stats("celery")["lease_expirations_total"] == 0
         worker.terminate()
         assert worker.wait(TIMEOUT) == 0
 
@@ -113,7 +108,7 @@ def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
 
 
 def test_task_that_kills_its_process_is_dead_lettered(shop: StoreShop) -> None:
-    shop.store.set_queue("celery", attempts_max=2)
+    shop.store.set_queue("celery", max_attempts=2)
     shop.worker()
     shop.send("poison", "poison")
     until(lambda: shop.store.stats("celery")["discarded"] or shop.count("poison") > 2)
@@ -177,7 +172,7 @@ def test_shutdown_releases_prefetched_tasks_immediately(shop: StoreShop) -> None
     shop.open("stop-gate")
     assert worker.wait(TIMEOUT) == 0
     stats = shop.store.stats("celery")
-    assert (stats["completed"], stats["available"], stats["abandoned_total"]) == (2, 4, 0)
+    assert (stats["completed"], stats["available"], stats["lease_expirations_total"]) == (2, 4, 0)
     assert sum(shop.count(f"stop-{number}") for number in range(6)) == 2
 
 
@@ -294,7 +289,7 @@ def test_requeued_message_is_marked_as_redelivered(connection: Any) -> None:
 def test_headers_keep_their_types(connection: Any) -> None:
     headers = {
         "id": uuid4(),
-        "stamps": [{"at": datetime.now(timezone.utc)}, Decimal("1.5")],
+        "stamps": [{"at": datetime.now(UTC)}, Decimal("1.5")],
         "file": "ä\udcff",
     }
     with connection.SimpleQueue("orders") as queue:
@@ -308,7 +303,7 @@ def test_headers_keep_their_types(connection: Any) -> None:
 def test_queue_order_strategy(member: Member, strategy: str, expected: str) -> None:
     url = f"taskstore+http://{member.endpoint}/order-{strategy}"
     # The idle queues put `a` into another claim than `z` and `m`.
-    names = ["z", "m", *(f"idle-{number}" for number in range(20)), "a"]
+    names = ["z", "m", *(f"idle-{number}" for number in range(CLAIM_QUEUES_MAX)), "a"]
     got = []
     with Connection(url, transport_options={"queue_order_strategy": strategy}) as connection:
         consumer = connection.Consumer(
@@ -346,19 +341,19 @@ def test_idle_consumer_long_polls_all_its_queues(connection: Any, monkeypatch: p
 
     monkeypatch.setattr(Consumer, "_claim", watched)
     got = []
-    names = [f"customer-{number}" for number in range(40)]
+    names = [f"customer-{number}" for number in range(300)]
     queues = [Queue(name) for name in names]
     with connection.Consumer(queues, callbacks=[lambda body, _: got.append(body)], no_ack=True):
-        for name in names[::13]:
+        for name in names[::99]:
             until(lambda: sorted(polled) == sorted(names), "a long poll on every queue")
             connection.Producer().publish(name, routing_key=name)
             connection.drain_events(timeout=TIMEOUT)
-    assert got == names[::13]
-    assert max(sizes) <= 16, "an older store accepts no more"
+    assert got == names[::99]
+    assert max(sizes) == CLAIM_QUEUES_MAX
 
 
 def test_second_requeue_backs_off(connection: Any, store: Store) -> None:
-    store.set_queue("orders", retry_first=3_600)
+    store.set_queue("orders", backoff_initial=3_600)
     with connection.SimpleQueue("orders") as queue:
         queue.put({"apples": 2})
         for _ in range(2):
@@ -398,7 +393,7 @@ def test_dropped_connection_keeps_only_the_tasks_that_run(
     assert store.stats("orders")["running"] == 1
     running.ack()
     until(lambda: store.stats("orders")["completed"] == 1)
-    assert store.stats("orders")["abandoned_total"] == 0
+    assert store.stats("orders")["lease_expirations_total"] == 0
 
 
 def test_foreign_payload_is_dead_lettered_with_a_reason(connection: Any, store: Store) -> None:
@@ -418,6 +413,10 @@ def test_foreign_payload_is_dead_lettered_with_a_reason(connection: Any, store: 
     ("url", "error"),
     [
         ("taskstore+http://ada:secret@localhost", "must not contain a user or password"),
+        ("taskstore+http://localhost/", "namespace must not be empty"),
+        ("taskstore+http://localhost?namespace=", "namespace must not be empty"),
+        ("taskstore+http://", "endpoints must not be empty"),
+        ("taskstore://,", "endpoints must not be empty"),
         ("taskstore+http://localhost?leese=3", "unknown option 'leese'"),
         (
             "taskstore+http://localhost?lease=soon",

@@ -1,18 +1,13 @@
 """Runs the commands of docs/celery.md as a reader does, but on free ports."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from conftest import Member
 from shop import kill
-
-if TYPE_CHECKING:
-    from conftest import Member
 
 PAGE = Path(__file__).parents[4] / "docs" / "celery.md"
 BLOCK = re.compile(r"^```(?P<words>.*)\n(?P<text>(?:.*\n)*?)```$", re.MULTILINE)

@@ -1,25 +1,18 @@
 """Celery with the access rules from docs/celery.md."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import pytest
 from celery import Celery, chain, chord
-from conftest import TIMEOUT
+from conftest import TIMEOUT, Member
 from kombu import Connection, Exchange, Queue
 from rbac import RbacMember, rules_from_docs
 from shop import Shop
 
 from taskstore import NotAllowedError, Store
 from taskstore.celery import bindings
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
-    from conftest import Member
 
 
 @pytest.fixture(scope="module")

@@ -4,20 +4,13 @@ Celery's suite takes a quarter of an hour, so a part of it runs by default, and 
 Some of its tasks write to a Redis beside the broker.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
+from pathlib import Path
 
+import pytest
 import suites
 from brokers import RedisServer
-from conftest import sample
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    import pytest
-    from conftest import Member
+from conftest import Member, sample
 
 KOMBU = """
 import os

@@ -4,24 +4,16 @@ Redis has its defaults, and both give back the tasks of a silent worker after th
 Redis depends on timing, so those cases run only with `cargo verify --all`.
 """
 
-from __future__ import annotations
-
 import os
 import signal
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
-from brokers import OneMember, OneRedis, ThreeMembers, ThreeRedis
-from conftest import LEASE, until
+from brokers import Broker, OneMember, OneRedis, ThreeMembers, ThreeRedis
+from conftest import LEASE, Member, until
 from kombu.exceptions import OperationalError
 from shop import Shop, kill
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from brokers import Broker
-    from conftest import Member
 
 STORE, REDIS = OneMember, OneRedis
 IS_FULL_RUN = os.environ.get("TASKSTORE_TRIALS") == "all"

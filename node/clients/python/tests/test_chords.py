@@ -1,26 +1,18 @@
 """Slow, large and duplicated chords. The tests perform the workers' steps in a fixed order."""
 
-from __future__ import annotations
-
 import threading
 import uuid
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import pytest
 from celery import Celery, chord
 from celery.app.task import Context
-from conftest import TIMEOUT
+from conftest import TIMEOUT, Member
 
-from taskstore import Put
+from taskstore import ConflictError, Put, Store, Task
 from taskstore.celery.chords import Chord
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from conftest import Member
-
-    from taskstore import Store, Task
 
 RESULT_SECONDS = 600
 
@@ -43,7 +35,7 @@ def frozen(app: Any, parts: int) -> Any:
 
 
 def take(store: Store) -> list[Task]:
-    return store.claim("celery", tasks_max=100, lease=3_600)
+    return store.claim("celery", max_tasks=100, lease=3_600)
 
 
 def finish(app: Any, part: Task) -> None:
@@ -60,7 +52,7 @@ def bodies(app: Any, store: Store) -> list[list[int]]:
 
 def lives(store: Store) -> dict[str, timedelta]:
     """Return the TTL of each backend record."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return {record.key: record.expires - now for record in store.records(limit=None) if record.expires}
 
 
@@ -150,3 +142,8 @@ def test_saved_group_round_trips(app: Any, more: int) -> None:
     for size in (3 * (256 << 10), (256 << 10) + more):
         app.backend.set(key, b"x" * size)
         assert len(app.backend.get(key)) == size
+
+
+def test_leased_counter_is_an_error_and_not_a_lost_count(store: Store) -> None:
+    with store.lock("chord"), pytest.raises(ConflictError, match="LEASE_HELD"):
+        Chord(store, "chord", 60).count("part")

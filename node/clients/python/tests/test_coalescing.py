@@ -1,23 +1,17 @@
 """Coalescing across threads, and views. The conformance suite covers `AsyncStore`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING
 
 import pytest
-from conftest import TIMEOUT
+from conftest import TIMEOUT, Member
 
 from taskstore import AsyncStore, Create, NewTask, Store
 from taskstore.testing import RecordingStore
 from taskstore.transport import coalescer
 from taskstore.transport.retry import Attempt, NoResponse, Response, TransportFailure
-
-if TYPE_CHECKING:
-    from conftest import Member
 
 THREADS = 24
 
@@ -48,7 +42,7 @@ def test_threads_share_requests_and_count_once(member: Member, namespace: str) -
         ThreadPoolExecutor(THREADS) as pool,
     ):
         list(pool.map(count, range(THREADS)))
-    assert {path.rpartition(":")[2] for path in shared} == {"batch", "get"}
+    assert {path.partition("?")[0].rpartition(":")[2] for path in shared} == {"batch", "get"}
 
 
 @pytest.mark.usefixtures("always_batch")

@@ -1,21 +1,14 @@
 """Parents and children created in one call that takes several requests."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import pytest
+from conftest import Member
 from rbac import RbacMember
 
 from taskstore import BatchError, Complete, NewTask, NotAllowedError, Store
 from taskstore.client.batching import CreatePlan
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from conftest import Member
-
-    from taskstore.transport.retry import Attempt, NoResponse, Response
+from taskstore.transport.retry import Attempt, NoResponse, Response
 
 
 class Interrupted(Store):
@@ -24,7 +17,7 @@ class Interrupted(Store):
     requests_max = 1_000
 
     def _send(self, attempt: Attempt) -> Response | NoResponse:
-        if attempt.url.endswith("tasks:batch"):
+        if "/tasks:batch?" in attempt.path:
             if self.requests_max == 0:
                 raise KeyboardInterrupt
             self.requests_max -= 1
@@ -35,7 +28,7 @@ class Interrupted(Store):
 def finish(store: Store) -> list[str]:
     """Complete all available tasks."""
     done = []
-    while tasks := store.claim("parts", tasks_max=1_000):
+    while tasks := store.claim("parts", max_tasks=1_000):
         store.settle([(task, Complete()) for task in tasks])
         done += [task.id for task in tasks]
     return done
@@ -112,6 +105,6 @@ def test_end_of_a_chain_of_first_children_is_held() -> None:
     others = [NewTask(parent="a") for _ in range(1_000)]
     assert CreatePlan.plan([*line, *others]).held == [2]
     assert CreatePlan.plan([*line, *others[:997]]).held == []
-    requests, held = CreatePlan.plan([line[0], *others, line[1], NewTask(parent="b", start=60), line[2]])
+    requests, held = CreatePlan.plan([line[0], *others, line[1], NewTask(parent="b", delay=60), line[2]])
     assert requests[1][-3:] == [1_001, 1_003, 1_002]
     assert held == [1]

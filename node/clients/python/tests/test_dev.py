@@ -1,7 +1,5 @@
 """The real-store fixture. The examples in the manual test retries and queue settings with it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from datetime import timedelta
@@ -24,10 +22,10 @@ def test_drain_follows_tasks_across_queues_and_can_be_repeated() -> None:
     @worker.handler("pong")
     def bounce(task: Task) -> None:
         if task.payload:
-            store.create("ping" if task.queue == "pong" else "pong", task.payload - 1, start=3_600)
+            store.create("ping" if task.queue == "pong" else "pong", task.payload - 1, delay=3_600)
 
     with DevStore() as store:
-        other = store.create("other", start=3_600)
+        other = store.create("other", delay=3_600)
         for completed in (3, 6):
             store.create("ping", 5)
             store.drain(worker, "ping", "pong")
@@ -61,13 +59,13 @@ def test_drain_runs_timers_in_the_order_of_their_due_times() -> None:
     def work(task: Task) -> None:
         ran.append(task.payload)
         if task.payload == "reminder":
-            task.store.create("notices", "too late", start=2.5 * DAY)
-            task.store.create("notices", "answer", start=HOUR)
+            task.store.create("notices", "too late", delay=2.5 * DAY)
+            task.store.create("notices", "answer", delay=HOUR)
 
     with DevStore() as store:
-        store.create("deadlines", "deadline", start=3 * DAY)
+        store.create("deadlines", "deadline", delay=3 * DAY)
         store.create_workflow(
-            step("notices", "reminder", start=DAY), step("notices", "step", start=2.5 * DAY)
+            step("notices", "reminder", delay=DAY), step("notices", "step", delay=2.5 * DAY)
         )
         store.put("cache", 1, ttl=HOUR)
         store.drain(worker, "deadlines", "notices")
@@ -85,8 +83,8 @@ def test_advance_runs_only_what_is_due() -> None:
 
     with DevStore() as store:
         store.put("open", 1, ttl=2.5 * HOUR)
-        store.create("polls", start=HOUR)
-        other = store.create("other", start=2 * HOUR)
+        store.create("polls", delay=HOUR)
+        other = store.create("other", delay=2 * HOUR)
         store.advance(worker, timedelta(minutes=59))
         assert polls == []
         store.advance(worker, 60)
@@ -108,7 +106,7 @@ def test_drain_skips_a_timed_group_pause_and_names_an_endless_one() -> None:
 
     with DevStore() as store:
         store.create_many(
-            "hooks", [NewTask(group="acme"), NewTask(group="acme"), NewTask(group="globex", start=60)]
+            "hooks", [NewTask(group="acme"), NewTask(group="acme"), NewTask(group="globex", delay=60)]
         )
         store.drain(worker, "hooks")
         assert ran == ["globex", "acme", "acme"]
@@ -124,7 +122,7 @@ def test_drain_skips_backoffs_that_differ_by_jitter_together() -> None:
     worker = Worker()
     worker.handler("mail")(lambda _: ConnectionError())
     with DevStore() as store, patch.object(store, "_post", wraps=store._post) as post:
-        store.set_queue("mail", attempts_max=2, retry_first=HOUR, retry_max=HOUR)
+        store.set_queue("mail", max_attempts=2, backoff_initial=HOUR, backoff_max=HOUR)
         store.create_many("mail", range(20))
         store.drain(worker, "mail")
         assert store.stats("mail")["failed_total"] == 40
@@ -133,7 +131,7 @@ def test_drain_skips_backoffs_that_differ_by_jitter_together() -> None:
 
 def test_drain_skips_the_delay_that_a_running_handler_waits_for() -> None:
     worker = Worker()
-    worker.handler("outer")(lambda task: task.store.result(task.store.create("inner", start=DAY).id))
+    worker.handler("outer")(lambda task: task.store.result(task.store.create("inner", delay=DAY).id))
     worker.handler("inner")(lambda _: "done")
     with DevStore() as store:
         outer = store.create("outer")
@@ -157,7 +155,7 @@ def test_many_timers_extend_the_timeout_and_an_endless_snooze_does_not(
             raise Release(HOUR)
 
     with DevStore() as store:
-        store.create_many("mail", [NewTask(start=days * DAY) for days in range(1, 6)])
+        store.create_many("mail", [NewTask(delay=days * DAY) for days in range(1, 6)])
         store.drain(worker, "mail", timeout=150)
         store.create("mail", "snooze")
         with pytest.raises(TimeoutError, match="mail has 1 waiting for"):

@@ -1,17 +1,19 @@
 """Django tasks against a real store."""
 
-from __future__ import annotations
-
+import contextlib
 import json
 import os
 import socket
 import subprocess
 import sys
+from collections.abc import Iterator
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from pathlib import Path
+from typing import Any
 
 import pytest
-from conftest import TIMEOUT, simulated_waits, until
+from conftest import TIMEOUT, Member, simulated_waits, until
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import task_backends
@@ -19,13 +21,8 @@ from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 from rbac import RbacMember, rules_from_docs
 
-from taskstore import Store, UnavailableError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
-    from conftest import Member
+from taskstore import Failure, Release, Store, UnavailableError, Worker
+from taskstore.testing import run_task
 
 SETTINGS = """
 import json, os
@@ -42,7 +39,7 @@ TASKS = {
     },
     "patient": {
         "BACKEND": "taskstore.django.Backend",
-        "OPTIONS": {"endpoints": os.environ["ENDPOINT"], "namespace": "django", "attempts_max": 3},
+        "OPTIONS": {"endpoints": os.environ["ENDPOINT"], "namespace": "django", "max_attempts": 3},
     },
     "guarded": {"BACKEND": "taskstore.django.Backend", "OPTIONS": json.loads(os.environ["GUARDED"])},
 }
@@ -53,6 +50,7 @@ from pathlib import Path
 from django.dispatch import receiver
 from django.tasks import task
 from django.tasks.signals import task_finished
+from taskstore import Failure, Release
 
 @receiver(task_finished)
 def track(task_result, **_):
@@ -64,6 +62,11 @@ def fail_once(context, gate):
         time.sleep(0.02)
     if context.attempt == 1:
         raise KeyError("card")
+
+@task
+def in_group(error):
+    errors = {"release": Release(5), "discard": Failure("blocked", discard=True), "bug": KeyError("card")}
+    raise ExceptionGroup("calls", [errors[error]])
 
 @task
 def add(a, b):
@@ -243,7 +246,26 @@ def test_enqueue_fails_within_ten_seconds(shop: Path) -> None:  # noqa: ARG001
 
 def test_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001
     backend = type(task_backends["default"])
-    with pytest.raises(
-        ImproperlyConfigured, match="unknown option 'endpoint'; valid options are attempts_max, ca_file"
-    ):
+    with pytest.raises(ImproperlyConfigured, match="unknown option 'endpoint'; valid options are ca_file"):
         backend("default", {"OPTIONS": {"endpoint": "localhost"}})
+
+
+def test_failure_and_release_keep_their_meaning_in_an_exception_group(shop: Path, store: Store) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    from taskstore.django.runner import run  # noqa: PLC0415
+
+    worker = Worker(store)
+    worker.handler("default")(partial(run, task_backends["default"], "worker"))
+
+    def attempt(error: str) -> None:
+        payload = {"task": shop_tasks.in_group.module_path, "args": [error], "kwargs": {}}
+        run_task(worker, store.get(store.create("default", payload).id))
+
+    with contextlib.chdir(shop):
+        with pytest.raises(Release):
+            attempt("release")
+        with pytest.raises(Failure, check=lambda failure: failure.discard):
+            attempt("discard")
+        with pytest.raises(Failure, match=r"^builtins\.KeyError"):
+            attempt("bug")

@@ -1,17 +1,11 @@
 """The example app, with its worker as a process of its own."""
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import Member, WorkerProcess
+from conftest import Member, WorkerProcess
 
 REPORTS = Path(__file__).parents[1] / "examples/reports"
 

@@ -1,40 +1,13 @@
 """Checks the names that programs import."""
 
-from __future__ import annotations
-
-import importlib
 import inspect
 import re
 import sys
-from typing import TYPE_CHECKING, get_args
-
-import pytest
+from annotationlib import Format, get_annotations
+from collections.abc import Iterator
+from typing import get_args, get_type_hints
 
 import taskstore
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-ALIASES = {
-    "store": "DEADLINE_SECONDS LOCK_SECONDS AsyncStore Store",
-    "queues": "ListedQueue Queue QueueRules QueueStats QueueCalls",
-    "schedules": "Schedule ScheduleCalls",
-    "locks": "AsyncLock Lock REST_SECONDS",
-    "watch": "WAIT_SECONDS Watch",
-    "messages": "QueueRules QueueStats RecordFields ScheduleOptions TaskFields TaskOptions",
-    "wire": "FailedAttempt Seconds",
-    "settings": "Settings",
-    "records": "LEASE_SECONDS Acquire Add Change Condition Create Delete Effect Lease Position Put Record "
-    "RecordCalls Settle Unchanged Written",
-}
-
-
-@pytest.mark.parametrize(("module", "names"), ALIASES.items())
-def test_earlier_module_paths_still_import(module: str, names: str) -> None:
-    alias = importlib.import_module(f"taskstore.{module}")
-    for name in names.split():
-        found = getattr(alias, name)
-        assert getattr(taskstore, name, found) is found
 
 
 def returned_names(cls: type) -> Iterator[str]:
@@ -45,11 +18,11 @@ def returned_names(cls: type) -> Iterator[str]:
         # `Store.lock` returns a type parameter.
         for generic in vars(base).get("__orig_bases__", ()):
             yield from (argument.__name__ for argument in get_args(generic))
-        annotations = dict(inspect.get_annotations(base))
+        annotations = dict(get_annotations(base, format=Format.STRING))
         for name, member in vars(base).items():
             function = getattr(member, "fget", None) or getattr(member, "func", member)
             if callable(function := inspect.unwrap(function)):
-                annotations[name] = inspect.get_annotations(function).get("return")
+                annotations[name] = get_annotations(function, format=Format.STRING).get("return")
         for name, annotation in annotations.items():
             if not name.startswith("_") or name.endswith("__"):
                 # A TypedDict wraps each annotation in a ForwardRef, whose text also names its owner.
@@ -69,3 +42,13 @@ def test_every_returned_type_is_exported() -> None:
     returned = {name for cls in filter(inspect.isclass, exported) for name in returned_names(cls)} & classes
     assert {"Created", "FailedAttempt", "Lock", "QueueStats"} <= returned
     assert returned - set(taskstore.__all__) == set()
+
+
+def test_annotations_resolve_at_run_time() -> None:
+    """Tools such as pydoc, pydantic and FastAPI evaluate them."""
+    for exported in (getattr(taskstore, name) for name in taskstore.__all__):
+        get_type_hints(exported)
+        for _, method in inspect.getmembers(exported, callable):
+            if inspect.isfunction(method := inspect.unwrap(method)):
+                inspect.signature(method)
+    assert get_type_hints(taskstore.Queue)["settings"] is taskstore.QueueSettings

@@ -1,7 +1,5 @@
 """Failover, lost responses and TLS, against real members."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -13,19 +11,17 @@ import struct
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from conftest import LEASE, TIMEOUT, Member, free_ports
 
 from taskstore import AsyncStore, OutcomeUnknownError, Store, UnavailableError
 from taskstore.transport import retry
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 class ResponseDropper:

@@ -1,24 +1,21 @@
 """Isolation of misbehaving handlers, and queue weights."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import sys
+import threading
 from collections import Counter
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import pytest
-from conftest import until
+from conftest import TIMEOUT, WorkerProcess, until
 from test_worker import running_worker
 
-from taskstore import Complete, Failure, Release, Store, Task, TaskFailedError, Worker
+from taskstore import Complete, Failure, NewTask, Release, Store, Task, TaskFailedError, Worker
+from taskstore.testing import run_task
+from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.weights import QueueWeights
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import WorkerProcess
 
 
 async def exits() -> None:
@@ -44,21 +41,21 @@ def test_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[], An
         return "sent"
 
     with running_worker(worker):
-        long = store.create("mail", "long", attempts_max=1).id
+        long = store.create("mail", "long", max_attempts=1).id
         until(lambda: others == [1])
         with pytest.raises(TaskFailedError, match="SystemExit: no such option"):
-            store.result(store.create("mail", "exit", attempts_max=1).id)
+            store.result(store.create("mail", "exit", max_attempts=1).id)
         assert store.result(store.create("mail").id) == "sent"
         assert store.result(long) == "sent", "a coroutine on the same loop goes on"
 
 
 def test_unstorable_result_is_not_retried(store: Store) -> None:
     worker = Worker(store)
-    store.set_queue("mail", retry_first=0.01, retry_max=0.01)
+    store.set_queue("mail", backoff_initial=0.01, backoff_max=0.01)
     runs: Counter[str] = Counter()
     results = {
         "not a number": float("nan"),
-        "no JSON": datetime.datetime.now(datetime.timezone.utc),
+        "no JSON": datetime.datetime.now(datetime.UTC),
         "too large": "x" * 100_000,
         "much too large": "x" * 10_000_000,
     }
@@ -121,9 +118,9 @@ def test_failure_can_be_subclassed(store: Store) -> None:
 
     with running_worker(worker):
         with pytest.raises(TaskFailedError, match="ada@example"):
-            store.result(store.create("mail", attempts_max=1).id)
+            store.result(store.create("mail", max_attempts=1).id)
         with pytest.raises(TaskFailedError, match="TypeError"):
-            store.result(store.create("mail", "soon", attempts_max=1).id)
+            store.result(store.create("mail", "soon", max_attempts=1).id)
 
 
 def test_tasks_are_released_when_the_application_exits(
@@ -150,8 +147,7 @@ asyncio.run(main())
     task_id = store.create("mail").id
     assert worker.wait() == 0
     task = store.get(task_id)
-    is_told = sys.version_info >= (3, 11)
-    assert (task.state, task.attempts) == (("AVAILABLE", 0) if is_told else ("RETRYABLE", 1))
+    assert (task.state, task.attempts) == ("AVAILABLE", 0)
 
 
 def test_busy_queues_share_slots_by_weight() -> None:
@@ -204,3 +200,58 @@ def test_release_can_be_subclassed(store: Store) -> None:
     seen: list[str] = []
     with running_worker(worker):
         assert store.result(store.create("mail").id) == "sent"
+
+
+def outcome_of_group(*errors: Exception) -> Any:
+    """Run a handler that raises these errors in nested groups."""
+    worker = Worker()
+    worker.handler("pay")(lambda _: ExceptionGroup("outer", [ExceptionGroup("inner", errors)]))
+    with pytest.raises((Failure, Release)) as raised:
+        run_task(worker, Task(id="a", queue="pay"))
+    return raised.value
+
+
+def test_failure_and_release_keep_their_meaning_in_an_exception_group() -> None:
+    final = outcome_of_group(Release(5), KeyError("currency"), Failure("blocked", discard=True))
+    assert (final.discard, final.error.splitlines()[0]) == (True, "blocked")
+    assert "KeyError: 'currency'" in final.error
+    assert outcome_of_group(KeyError(), Failure(retry_after=5), Failure(retry_after=60)).retry_after == 60
+    release = outcome_of_group(Release(5), Release(60, pause_group=True))
+    assert (release.delay, release.pause_group) == (60, True)
+
+
+def test_error_in_an_exception_group_is_recorded_first_and_beats_a_release() -> None:
+    failure = outcome_of_group(Release(5), KeyError("currency"), OSError("down"))
+    assert failure.error.splitlines()[:2] == ["KeyError: 'currency'", "along with OSError: down"]
+
+
+@pytest.mark.parametrize("is_coroutine", [False, True])
+def test_pause_releases_the_tasks_that_were_claimed_ahead(
+    store: Store, monkeypatch: pytest.MonkeyPatch, *, is_coroutine: bool
+) -> None:
+    queue = f"mail-{is_coroutine}"
+    # Only the pause may release them.
+    for module in "engine", "prefetch":
+        monkeypatch.setattr(f"taskstore.worker.{module}.WAIT_SECONDS", 3_600)
+    monkeypatch.setattr(PrefetchBuffer, "capacity", lambda _, free: 9 * (free > 0))
+    worker, started, finish = Worker(store, concurrency=1, lease=3_600), [], threading.Event()
+
+    def work(task: Task) -> None:
+        started.append(task.group)
+        finish.wait(TIMEOUT)
+
+    async def work_async(task: Task) -> None:
+        await asyncio.to_thread(work, task)
+
+    worker.handler(queue)(work_async if is_coroutine else work)
+    store.create_many(queue, [NewTask(group=group) for group in ["acme"] * 8 + ["globex"]])
+    with running_worker(worker):
+        try:
+            until(lambda: started)
+            store.pause_group(queue, "acme")
+            until(lambda: store.stats(queue)["running"] == 2, "the releases")
+        finally:
+            finish.set()
+        until(lambda: store.stats(queue)["completed"] == 2)
+    assert started == ["acme", "globex"]
+    assert [task.attempts for task in store.tasks(queue, states="AVAILABLE")] == [0] * 7

@@ -1,7 +1,5 @@
 """Parsing of responses from a store or a proxy, split into reads of any size."""
 
-from __future__ import annotations
-
 import pytest
 
 from taskstore.transport.http1 import ParsedResponse, parse_response

@@ -1,21 +1,16 @@
 """KEDA's scaler `metrics-api`, with the manifest of docs/queues.md: the same request, without KEDA."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.error
 import urllib.request
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
-from rbac import RbacMember, rules_from_docs
+from conftest import Member
+from rbac import RbacMember
 
-if TYPE_CHECKING:
-    from conftest import Member
-
-    from taskstore import Store
+from taskstore import Store
 
 PAGE = Path(__file__).parents[4] / "docs/queues.md"
 TRIGGER = re.compile(r"url: https://\S+?(/v1/\S+)\n\s+valueLocation: (\w+)")
@@ -39,12 +34,12 @@ def test_keda_reads_the_backlog(member: Member, store: Store, namespace: str) ->
 
     assert asked() == [0, 0], "without tasks, and before the first one, all workers may end"
     store.create_many("mail", range(5))
-    store.claim("mail", tasks_max=2)
+    store.claim("mail", max_tasks=2)
     assert asked() == [3, 2]
 
 
-def test_keda_authenticates_with_a_token(tmp_path: Path) -> None:
-    rbac_member = RbacMember(tmp_path, rules_from_docs("queues.md", "keda"))
+def test_keda_authenticates_with_a_token_that_may_only_monitor(tmp_path: Path) -> None:
+    rbac_member = RbacMember(tmp_path, "- {to: [{token: keda}], may: [Monitor]}")
     try:
         for path, place in TRIGGER.findall(PAGE.read_text()):
             request = urllib.request.Request(f"http://{rbac_member.endpoint}{path}")

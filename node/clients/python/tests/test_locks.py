@@ -1,24 +1,17 @@
 """Lock behaviour while the store is unreachable."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
 import time
+from collections.abc import Callable
 from types import SimpleNamespace
-from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, until
+from conftest import LEASE, Member, until
 
 from taskstore import AsyncStore, LeaseLostError, Store
 from taskstore.client import locks
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import Member
 
 LONG_LEASE = 3_600.0
 

@@ -1,7 +1,5 @@
 """The manual's examples are well typed, and its install command works."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

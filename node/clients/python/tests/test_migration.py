@@ -1,26 +1,19 @@
 """Live migration from Redis and SQLite."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 from brokers import OneMember, OneRedis, RedisServer
-from conftest import LEASE, until
+from conftest import LEASE, Member, until
 from shop import Shop
 
 from taskstore import Store
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import Member
 
 sys.path.append(str(Path(__file__).parents[1] / "examples/moving"))
 
@@ -78,7 +71,7 @@ def test_live_migration_from_redis(tmp_path: Path, store: Store) -> None:
 
 
 def test_live_migration_from_sqlite(tmp_path: Path, store: Store) -> None:
-    # From Python 3.12 on, threads that share a connection race for its cached statements.
+    # Threads that share a connection race for its cached statements.
     database = sqlite3.connect(
         tmp_path / "app.db", check_same_thread=False, isolation_level=None, cached_statements=0
     )

@@ -1,7 +1,5 @@
 """Adaptive prefetch."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,14 +1,12 @@
 """Prefetching of tasks into handler processes."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os
 import threading
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
 
 import notes
 import pytest
@@ -16,14 +14,10 @@ from conftest import TIMEOUT, until
 
 from taskstore import Failure, Release, Task
 from taskstore.task import Complete, Outcome
+from taskstore.worker.executors import Execution, Handler
 from taskstore.worker.process_pool import ProcessPool
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from taskstore.worker.executors import Execution, Handler
-
-Start: TypeAlias = "Callable[[Handler, str], Execution]"
+type Start = Callable[[Handler, str], Execution]
 
 
 def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> list[str]:

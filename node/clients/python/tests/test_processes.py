@@ -1,21 +1,14 @@
 """Workers whose handlers run in processes."""
 
-from __future__ import annotations
-
 import os
 import signal
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 import pytest
-from conftest import LEASE, until
+from conftest import LEASE, WorkerProcess, until
 from test_worker import HEAD, TAIL, assert_ends_cleanly
 
 from taskstore import Store, TaskFailedError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from conftest import WorkerProcess
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
@@ -75,7 +68,7 @@ def work(task: Task) -> int:
         os.kill(os.getpid(), signal.SIGKILL)
     return total
 {TAIL}""")
-    store.set_queue("sums", retry_first=0.01)
+    store.set_queue("sums", backoff_initial=0.01)
     assert store.result(store.create("sums", [1, -2]).id) == 3
     lines = worker.output.read_text().splitlines()
     assert lines.count("ChildProcessError: the handler process exited with code -9") == 1
@@ -105,7 +98,7 @@ def work(task: Task) -> int:
     first = store.result(store.create("mail").id)
     assert store.result(store.create("mail").id) == first, "processes are used again"
     with pytest.raises(TaskFailedError, match="the handler process exited with code -9"):
-        store.result(store.create("mail", "crash", attempts_max=1).id)
+        store.result(store.create("mail", "crash", max_attempts=1).id)
     hanging = store.create("mail", "hang", lease=LEASE).id
     until(lambda: "hanging" in worker.output.read_text())
     store.complete(store.get(hanging))
@@ -120,10 +113,10 @@ worker = Worker(processes=True, concurrency=1)
 
 @worker.handler("mail")
 def work(task: Task) -> int:
-    if task.abandonments == 0:
+    if task.lease_expirations == 0:
         print(os.getpid(), flush=True)
         time.sleep(600)
-    return task.abandonments
+    return task.lease_expirations
 {TAIL}"""
     killed = program(text)
     task_id = store.create("mail", lease=LEASE).id
@@ -158,3 +151,28 @@ def work(task: Task) -> int:
 {TAIL}""")
     assert [store.result(store.create("mail").id, 60) for _ in range(2)] == [1, 2]
     assert [record.key for record in store.records()] == ["sent"]
+
+
+def test_progress_of_a_handler_process_reaches_the_store(
+    store: Store, program: Callable[[str], WorkerProcess]
+) -> None:
+    worker = program(f"""{HEAD}
+worker = Worker(processes=True, concurrency=1, grace=0)
+
+@worker.handler("imports")
+def work(task: Task) -> None:
+    if task.attempts == 1:
+        task.progress = "page 1"
+        raise ConnectionError
+    try:
+        task.progress += ", page 2"
+        time.sleep(600)
+    finally:
+        task.progress = "page 3"
+{TAIL}""")
+    task_id = store.create("imports").id
+    until(lambda: "page 2" in store.get(task_id).progress, "the progress")
+    assert store.get(task_id).progress == "page 1, page 2"
+    worker.signal(signal.SIGTERM)
+    assert worker.wait() == 0
+    assert store.get(task_id).progress == "page 3"

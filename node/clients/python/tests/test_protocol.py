@@ -1,22 +1,17 @@
 """Checks the package's types against the store's OpenAPI document."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import urllib.request
-from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from datetime import UTC, datetime
+from typing import Any
 
 import pytest
+from conftest import Member
 
-from taskstore import GroupLimits, QueueRules, QueueStats, Record, Task
-from taskstore.protocol.names import earlier_name
+from taskstore import GroupSettings, QueueSettings, QueueStats, Record, Task
 from taskstore.task import TaskOptions
-from taskstore.v1 import LENGTHS, STARTS
-
-if TYPE_CHECKING:
-    from conftest import Member
+from taskstore.v1 import DURATIONS, TIMESTAMPS
 
 PAYLOAD = {"json", "payload"}
 TRACE = {"traceparent", "tracestate"}
@@ -26,8 +21,8 @@ TRACE = {"traceparent", "tracestate"}
     ("message", "known", "others"),
     [
         ("NewTask", TaskOptions, PAYLOAD | TRACE),
-        ("GroupLimits", GroupLimits, set()),
-        ("QueueRules", QueueRules, set()),
+        ("GroupSettings", GroupSettings, set()),
+        ("QueueSettings", QueueSettings, set()),
         ("QueueStatsResponse", QueueStats, set()),
     ],
 )
@@ -36,14 +31,8 @@ def test_every_field_of_the_store_has_its_option(
 ) -> None:
     with urllib.request.urlopen(f"http://{member.endpoint}/v1/openapi.json") as response:
         fields = json.load(response)["components"]["schemas"][message]["properties"].keys()
-    names = {field: name for name, field in (LENGTHS | STARTS).items()}
-    options = {names.get(field, field) for field in fields}
-    assert set(map(one_name, options)) == set(map(one_name, known.__annotations__)) | others
-
-
-def one_name(name: str) -> str:
-    """Requests and options have both the standard and the earlier name of a field."""
-    return earlier_name(name.removesuffix("_ms"))
+    known_fields = {(DURATIONS | TIMESTAMPS).get(name, name) for name in known.__annotations__}
+    assert fields == known_fields | others
 
 
 def test_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
@@ -66,7 +55,7 @@ def test_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
         content_type="application/json",
         payload=[1],
         lease=1.5,
-        created=datetime(1970, 1, 2, tzinfo=timezone.utc),
+        created=datetime(1970, 1, 2, tzinfo=UTC),
         revision=7,
     )
     # Handlers in other processes get tasks in this form.

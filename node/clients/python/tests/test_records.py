@@ -1,12 +1,9 @@
-from __future__ import annotations
-
 import asyncio
 import threading
 import time
-from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, TIMEOUT, until
+from conftest import LEASE, TIMEOUT, Member, until
 
 from taskstore import (
     Add,
@@ -23,12 +20,8 @@ from taskstore import (
     Store,
     Unchanged,
 )
+from taskstore.client.records import Effect
 from taskstore.client.watch import Watch
-
-if TYPE_CHECKING:
-    from conftest import Member
-
-    from taskstore.client.records import Effect
 
 
 def test_compare_and_swap(store: Store) -> None:
@@ -68,7 +61,7 @@ def test_transaction_is_atomic(store: Store) -> None:
         Create("mail", NewTask("new", id="new")),
         Settle(old, Complete("sent")),
     ]
-    missing = store.write(*effects, when=[old, Unchanged("order/7", 1 << 50)])
+    missing = store.try_write(*effects, when=[old, Unchanged("order/7", 1 << 50)])
     assert (missing.done, missing.found) == (False, [])
     assert store.record("order/7") is None
     done = store.write(*effects, when=[old, Unchanged("order/7", 0)])
@@ -127,7 +120,7 @@ def test_watch_relists_after_compaction(store: Store) -> None:
 
 def test_value_under_a_lock_can_stay_for_the_next_holder(store: Store) -> None:
     for last in (None, 1):
-        with store.lock("leader", drop=False) as lock:
+        with store.lock("leader", ephemeral=False) as lock:
             found = store.record("leader")
             assert found is not None
             assert found.json == last

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest
@@ -8,9 +6,9 @@ from taskstore import ScheduleNotFoundError, Store, StoreError
 
 
 def test_each_tick_creates_a_task(store: Store) -> None:
-    store.set_schedule("often", "chores", {"room": 7}, every=1, kind="cleaning", attempts_max=2)
+    store.set_schedule("often", "chores", {"room": 7}, every=1, kind="cleaning", max_attempts=2)
     [task] = store.claim("chores", wait=30)
-    assert (task.payload, task.kind, task.attempts_max) == ({"room": 7}, "cleaning", 2)
+    assert (task.payload, task.kind, task.max_attempts) == ({"room": 7}, "cleaning", 2)
     often = store.schedule("often")
     assert often.last_tick is not None
     assert often.next_tick is not None
@@ -23,7 +21,7 @@ def test_set_schedule_replaces_the_whole_schedule(store: Store) -> None:
     noon = store.set_schedule(
         "noon", "reports", b"sales", cron="30 12 * * *", time_zone="Europe/Berlin", lease=timedelta(minutes=2)
     )
-    assert (noon.payload, noon.options, noon.cron) == (b"sales", {"lease": 120}, "30 12 * * *")
+    assert (noon.payload, noon.task, noon.cron) == (b"sales", {"lease": 120}, "30 12 * * *")
     assert noon.next_tick is not None
     assert (noon.next_tick.hour, noon.next_tick.minute) in {(10, 30), (11, 30)}, "the time in UTC"
     assert (noon.every, noon.last_tick, noon.last_id) == (0, None, "")
@@ -31,7 +29,7 @@ def test_set_schedule_replaces_the_whole_schedule(store: Store) -> None:
     assert store.schedules() == [hourly, noon]
     assert store.schedules(limit=1) == [hourly]
     again = store.set_schedule("noon", "reports", cron=noon.cron)
-    assert (again.payload, again.options.get("lease"), again.time_zone) == (None, None, "")
+    assert (again.payload, again.task.get("lease"), again.time_zone) == (None, None, "")
     store.delete_schedule("noon")
     store.delete_schedule("noon")
     assert store.schedules() == [hourly]
@@ -44,13 +42,13 @@ def test_paused_schedule_does_not_tick(store: Store) -> None:
     assert store.set_schedule("hourly", "reports", "new", every=3600).paused, "a pause stays"
     store.set_schedule("hourly", "reports", {"of": "Ada"}, every=3600, group="ada")
     resumed = store.resume_schedule("hourly")
-    assert (resumed.paused, resumed.payload, resumed.options) == (False, hourly.payload, hourly.options)
+    assert (resumed.paused, resumed.payload, resumed.task) == (False, hourly.payload, hourly.task)
     assert resumed.next_tick is not None
     assert store.set_schedule("hourly", "reports", every=3600, paused=True).paused
 
 
 def test_invalid_schedule_is_rejected(store: Store) -> None:
-    with pytest.raises(StoreError, match="cron or every_ms is required"):
+    with pytest.raises(StoreError, match="cron or every is required"):
         store.set_schedule("never", "reports")
     with pytest.raises(StoreError, match="time_zone must be an IANA time zone") as rejected:
         store.set_schedule("never", "reports", cron="0 0 * * *", time_zone="Mars")

@@ -1,7 +1,5 @@
 """Connection limits of the blocking client. The conformance suite covers `AsyncStore`."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import socket
@@ -9,18 +7,14 @@ import ssl
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 import pytest
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, Member, until
 
 from taskstore import AsyncStore, Put, Store, UnavailableError, Unchanged
 from taskstore.transport.retry import Attempt, NoResponse, Response
 from taskstore.transport.settings import Settings
 from taskstore.transport.slots import CALLS, TRANSACTIONS, Lane, Slots
-
-if TYPE_CHECKING:
-    from conftest import Member
 
 WAITS = 300
 
@@ -63,7 +57,7 @@ def test_transaction_that_can_never_commit_stops_polling(member: Member, store: 
     store.put("key", 2)
     with Observed(member.endpoint, store.settings.namespace) as shared:
         shared._pool().slots[TRANSACTIONS] = Slots(Lane("crowded", 1))
-        assert not shared.write(Put("key", 3), when=[Unchanged("key", stale)], wait=30).done
+        assert not shared.try_write(Put("key", 3), when=[Unchanged("key", stale)], wait=30).done
     assert len(shared.sent) < 20
 
 

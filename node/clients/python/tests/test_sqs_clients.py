@@ -4,8 +4,6 @@ The programs in `sqs_clients` take the endpoint as an argument, because an SDK t
 `AWS_ENDPOINT_URL_SQS` would call Amazon.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import re
@@ -17,20 +15,17 @@ import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import boto3
 import pytest
 from brokers import Cluster
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, Member, until
 from shop import Shop
 
 from taskstore import Store
-
-if TYPE_CHECKING:
-    from conftest import Member
 
 VARIABLES = {
     "AWS_ACCESS_KEY_ID": "any",
@@ -84,7 +79,7 @@ def test_celery_runs_with_the_documented_sqs_settings(tmp_path: Path, own_member
         "result_backend": f"taskstore+http://{own_member.endpoint}/results",  # SQS keeps no results.
     }
     with closing(Shop(tmp_path, settings, own_member.endpoint)) as shop:
-        start = datetime.now(timezone.utc) + timedelta(seconds=3)
+        start = datetime.now(UTC) + timedelta(seconds=3)
         later = shop.send("add", 1, 2, eta=start)
         shop.worker()
         assert shop.send("add", 3, 4).get(timeout=TIMEOUT) == 7

@@ -1,11 +1,10 @@
-from __future__ import annotations
-
 import asyncio
 import datetime
 import os
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
+from conftest import Member
 
 from taskstore import (
     AsyncStore,
@@ -21,9 +20,6 @@ from taskstore import (
     TaskFailedError,
     TaskNotFoundError,
 )
-
-if TYPE_CHECKING:
-    from conftest import Member
 
 
 @pytest.mark.parametrize(
@@ -47,25 +43,23 @@ def test_payloads_round_trip(store: Store, payload: Any) -> None:
 
 
 def test_options_of_a_task_reach_the_store(store: Store) -> None:
-    tomorrow = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0) + datetime.timedelta(
-        days=1
-    )
+    tomorrow = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
     made = store.create(
         "mail",
         b"<a/>",
         id="a-1",
-        start=tomorrow,
+        not_before=tomorrow,
         priority=3,
         kind="report",
         content_type="text/xml",
         lease=7,
-        attempts_max=2,
+        max_attempts=2,
     )
     task = store.get("a-1")
     assert made == ("a-1", task.revision, False)
     assert (task.state, task.not_before, task.priority, task.kind) == ("SCHEDULED", tomorrow, 3, "report")
-    assert (task.content_type, task.lease, task.attempts_max, task.payload) == ("text/xml", 7.0, 2, b"<a/>")
-    soon = store.get(store.create("mail", start=datetime.timedelta(hours=1)).id)
+    assert (task.content_type, task.lease, task.max_attempts, task.payload) == ("text/xml", 7.0, 2, b"<a/>")
+    soon = store.get(store.create("mail", delay=datetime.timedelta(hours=1)).id)
     assert soon.not_before is not None
     assert soon.not_before < tomorrow
     assert store.create("mail", id="b-1").existed is False
@@ -105,7 +99,7 @@ def test_errors_have_the_reason_of_the_store(store: Store) -> None:
 def test_batch_of_any_size_is_one_call(store: Store) -> None:
     made = store.create_many("mail", range(2_500))
     assert len({one.id for one in made}) == 2_500
-    tasks = store.claim("mail", tasks_max=1_000)
+    tasks = store.claim("mail", max_tasks=1_000)
     assert [task.payload for task in tasks] == list(range(1_000))
     store.settle([(task, Complete(task.payload)) for task in tasks])
     assert store.stats("mail")["completed"] == 1_000
@@ -120,7 +114,7 @@ def test_rejected_batch_item_does_not_affect_others(store: Store) -> None:
     with pytest.raises(BatchError, match=r"1 of 3 items were rejected; first error: DUPLICATE") as rejected:
         store.create_many("mail", [1, NewTask(2, id="taken"), NewTask(3, id="last")])
     assert [isinstance(result, StoreError) for result in rejected.value.results] == [False, True, False]
-    first, _, last = store.claim("mail", tasks_max=5)
+    first, _, last = store.claim("mail", max_tasks=5)
     store.release(first)
     with pytest.raises(BatchError) as lost:
         store.settle([(first, Complete()), (last, Failure("no apples", discard=True))])
@@ -147,8 +141,8 @@ def test_result_is_waited_for(store: Store) -> None:
 
 def test_claim_is_idempotent(store: Store) -> None:
     store.create_many("mail", "abc")
-    first = store.claim("mail", tasks_max=2, claim_id="c")
-    again = store.claim("mail", tasks_max=2, claim_id="c")
+    first = store.claim("mail", max_tasks=2, claim_id="c")
+    again = store.claim("mail", max_tasks=2, claim_id="c")
     assert [task.id for task in first] == [task.id for task in again]
     assert store.extend(first[0], 120) == 120.0
     store.settle([(task, Release()) for task in first])
@@ -161,7 +155,7 @@ def test_async_store_has_the_same_operations(member: Member, namespace: str) -> 
     async def play() -> list[Any]:
         async with store:
             ids = await asyncio.gather(*(store.create("mail", number) for number in range(20)))
-            for task in await store.claim("mail", tasks_max=20):
+            for task in await store.claim("mail", max_tasks=20):
                 await store.complete(task, -task.payload)
             return await asyncio.gather(*(store.result(one.id) for one in ids))
 

@@ -1,12 +1,8 @@
 """Labels, timeouts, expiration, progress and tracing."""
 
-from __future__ import annotations
-
-import json
 import threading
 import time
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import LEASE, TIMEOUT, until
@@ -16,14 +12,8 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from test_worker import running_worker
 
-from taskstore import Create, NewTask, Store, StoreError, Task, Worker
-from taskstore.transport.retry import Response
+from taskstore import Store, Task, Worker
 from taskstore.worker import executors
-
-if TYPE_CHECKING:
-    from conftest import Member
-
-    from taskstore.transport.retry import Attempt, NoResponse
 
 
 def test_tasks_are_found_and_cancelled_by_their_labels(store: Store) -> None:
@@ -43,8 +33,8 @@ def test_timeout_cancels_and_fails_the_attempt(store: Store) -> None:
         worker.stop()
         until(lambda: task.cancelled)
 
-    store.set_queue("slow", retry_first=60)
-    created = store.create("slow", run_max=LEASE)
+    store.set_queue("slow", backoff_initial=60)
+    created = store.create("slow", timeout=LEASE)
     worker.run()
     # The worker may give up a moment before the store does.
     until(lambda: store.get(created.id).state == "RETRYABLE")
@@ -63,10 +53,10 @@ def test_hung_thread_loses_its_slot_after_the_timeout(store: Store) -> None:
             is_over.wait()
         return "done"
 
-    store.set_queue("slow", retry_first=0.01, retry_max=0.01)
+    store.set_queue("slow", backoff_initial=0.01, backoff_max=0.01)
     with running_worker(worker):
         try:
-            hanging = store.create("slow", "hang", run_max=1)
+            hanging = store.create("slow", "hang", timeout=1)
             assert hangs.wait(TIMEOUT)
             store.cancel(hanging.id)
             assert store.result(store.create("slow").id, TIMEOUT) == "done"
@@ -97,15 +87,15 @@ def test_abandoned_threads_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_task_reports_its_timeout_and_expiration(store: Store) -> None:
-    tomorrow = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
-    task = store.get(store.create("codes", run_max=1.5, start_by=tomorrow).id)
-    assert (task.run_max, task.start_by) == (1.5, tomorrow)
+    tomorrow = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
+    task = store.get(store.create("codes", timeout=1.5, expires=tomorrow).id)
+    assert (task.timeout, task.expires) == (1.5, tomorrow)
     task = store.get(store.create("codes").id)
-    assert (task.run_max, task.start_by) == (0, None)
+    assert (task.timeout, task.expires) == (0, None)
 
 
 def test_expired_task_is_discarded(store: Store) -> None:
-    created = store.create("codes", start_by=0.05)
+    created = store.create("codes", expires=0.05)
     time.sleep(0.1)
     assert store.claim("codes") == []
     assert store.get(created.id).state == "DISCARDED"
@@ -124,7 +114,7 @@ def test_next_attempt_resumes_from_the_progress(store: Store) -> None:
             raise ConnectionError(message)
         worker.stop()
 
-    store.set_queue("imports", retry_first=0.1)
+    store.set_queue("imports", backoff_initial=0.1)
     store.create("imports")
     worker.run()
     assert seen == ["", "page 40"]
@@ -177,28 +167,7 @@ def test_failed_span_has_the_required_attributes(store: Store, spans: InMemorySp
 
 
 @pytest.mark.usefixtures("spans")
-@pytest.mark.parametrize(
-    ("status", "reason", "detail"),
-    [(501, "FEATURE_NOT_ACTIVE", "needs feature level 5"), (400, "INVALID_FIELD", "traceparent unknown")],
-)
-def test_create_falls_back_when_the_store_lacks_tracing(
-    member: Member, namespace: str, status: int, reason: str, detail: str
-) -> None:
-    class Earlier(Store):
-        """`taskstore dev` starts at the highest feature level, so this simulates an older store."""
-
-        def _send(self, attempt: Attempt) -> Response | NoResponse:
-            if any(name in (attempt.content or b"") for name in (b'"traceparent"', b'"labels"')):
-                return Response(status, {}, json.dumps({"reason": reason, "detail": detail}).encode())
-            return super()._send(attempt)
-
-    with Earlier(member.endpoint, namespace=namespace) as store:
-        with trace.get_tracer("shop").start_as_current_span("order"):
-            store.create(reason, {"traceparent": "of the payload"})
-            store.create_many(reason, [2, 3])
-            store.write(Create(reason, NewTask(4)))
-            store.set_schedule("yearly", "reports", cron="0 0 1 1 *")
-            with pytest.raises(StoreError, match=reason):
-                store.create(reason, labels=["asked for"])
-        payloads = [task.payload for task in store.tasks(reason, full=True)]
-    assert payloads == [{"traceparent": "of the payload"}, 2, 3, 4]
+def test_schedule_is_not_part_of_the_callers_trace(store: Store) -> None:
+    with trace.get_tracer("shop").start_as_current_span("order"):
+        store.set_schedule("yearly", "reports", cron="0 0 1 1 *")
+    assert store.get(store.run_schedule("yearly").id).traceparent == ""

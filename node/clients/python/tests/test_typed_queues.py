@@ -1,12 +1,10 @@
 """Typed queues, their outbox helper, and the test helpers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import uuid
 from datetime import date
-from typing import Any
+from typing import Any, get_args
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -38,7 +36,7 @@ def test_defaults_apply_and_payloads_are_parsed(store: Store) -> None:
     with running_worker(worker):
         assert [store.result(one, TIMEOUT) for one in ids] == [2024, 2024]
         with pytest.raises(TaskFailedError, match="TypeError: fromisoformat"):
-            store.result(store.create("days", None, kind="day", attempts_max=1).id, TIMEOUT)
+            store.result(store.create("days", None, kind="day", max_attempts=1).id, TIMEOUT)
 
 
 def test_payload_that_the_worker_cannot_read_is_rejected() -> None:
@@ -62,7 +60,7 @@ def test_handlers_are_unique_and_queues_limited() -> None:
 
 def test_outbox_row_is_the_body_of_a_create(store: Store) -> None:
     cursor = Mock()
-    task_id = days.create_in_outbox(cursor, DAY, start=60.0005, table="shop.order")
+    task_id = days.create_in_outbox(cursor, DAY, delay=60.0005, table="shop.order")
     sql, (queue, body) = cursor.execute.call_args.args
     assert sql.startswith('INSERT INTO "shop"."order" ')
     assert uuid.UUID(task_id).version == 4
@@ -91,7 +89,7 @@ def test_outbox_insert_is_never_left_unawaited() -> None:
         {"kind": "a\n"},
         {"kind": "é" * 65},
         {"priority": 10},
-        {"attempts_max": 1.5},
+        {"max_attempts": 1.5},
         {"lease": 0.01},
         {"labels": "a"},
         {"labels": [""]},
@@ -100,9 +98,9 @@ def test_outbox_insert_is_never_left_unawaited() -> None:
         {"replace": 1},
         {"replace": True},
         {"unique_running": True},
-        {"start": 1e9},
-        {"start_by": 1e9},
-        {"start": 100, "start_by": 10},
+        {"delay": 1e9},
+        {"expires": 1e9},
+        {"delay": 100, "expires": 10},
         {"unknown": 1},
     ],
 )
@@ -182,3 +180,24 @@ def test_both_clients_of_a_handler_reach_the_recording() -> None:
     run_all(worker, store)
     assert [task.queue for task in store.created] == ["first", "second", "third"]
     assert run_task(worker, store.created[1], store=store) == store.created[3].id
+
+
+def test_result_type_is_optional() -> None:
+    class Urgent[T](TypedQueue[T]):
+        pass
+
+    assert Urgent[str]("mail").name == "mail"
+    assert get_args(TypedQueue[str]) == (str, Any)
+
+
+def test_list_of_created_tasks_can_be_replaced() -> None:
+    store = RecordingStore()
+    store.create("mail", 1)
+    store.created = []
+    store.create("mail", 2)
+    assert [task.payload for task in store.created] == [2]
+
+
+def test_unknown_kinds_can_fail_at_once() -> None:
+    with pytest.raises(Failure, match="no handler"):
+        run_task(Worker(fail_unknown_kinds=True), Task(id="a", queue="mail", unhandled=0))

@@ -1,14 +1,12 @@
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading
 import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, TIMEOUT, until
+from conftest import LEASE, TIMEOUT, Member, WorkerProcess, until
 
 from taskstore import (
     AsyncStore,
@@ -22,13 +20,7 @@ from taskstore import (
     TaskFailedError,
     Worker,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from conftest import Member, WorkerProcess
-
-    from taskstore.transport.retry import Attempt, NoResponse, Response
+from taskstore.transport.retry import Attempt, NoResponse, Response
 
 HEAD = """
 import os, signal, sys, time
@@ -109,7 +101,7 @@ def test_handler_controls_retry_and_dead_lettering(store: Store) -> None:
             store.result(broken)
         assert store.result(store.create("mail", "busy").id) == "sent"
         assert store.result(store.create("mail", "not mine").id) == "sent"
-        odd = store.create("mail", "odd", attempts_max=1).id
+        odd = store.create("mail", "odd", max_attempts=1).id
         with pytest.raises(
             TaskFailedError, match=r"ZeroDivisionError: .*by zero\n  File .*test_worker.py"
         ) as failed:
@@ -117,7 +109,7 @@ def test_handler_controls_retry_and_dead_lettering(store: Store) -> None:
         assert failed.value.task.error.startswith("ZeroDivisionError: ")
         # Only the oversized result is rejected, although others are settled in the same batch.
         with pytest.raises(TaskFailedError, match="TOO_LARGE"):
-            store.result(store.create("mail", "large", attempts_max=1).id)
+            store.result(store.create("mail", "large", max_attempts=1).id)
 
 
 def test_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store: Store) -> None:
@@ -137,7 +129,7 @@ def test_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store: 
         ids = [store.create(queue, lease=LEASE).id for queue in ("blocking", "long")]
         for task_id in ids:
             assert store.result(task_id) == "done"
-            assert store.get(task_id).abandonments == 0
+            assert store.get(task_id).lease_expirations == 0
 
 
 def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -159,7 +151,7 @@ def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch:
         created = store.create_many("mail", [NewTask(lease=LEASE) for _ in range(50)])
         for one in created:
             store.result(one.id)
-    assert {task.abandonments for task in store.tasks("mail")} == {0}
+    assert {task.lease_expirations for task in store.tasks("mail")} == {0}
     assert len(sent) < 50, sent
 
 
@@ -218,7 +210,7 @@ def test_shutdown_releases_tasks_after_the_grace_period(store: Store) -> None:
     may_end["slow"].set()
     assert store.get(quick).result == "done"
     left = store.get(slow)
-    assert (left.state, left.attempts, left.abandonments) == ("AVAILABLE", 0, 0)
+    assert (left.state, left.attempts, left.lease_expirations) == ("AVAILABLE", 0, 0)
 
 
 def test_idle_worker_stops_immediately_and_leaves_no_claim(store: Store) -> None:
@@ -344,7 +336,7 @@ def test_nothing_is_lost_when_worker_and_store_stop_and_start_again(own_member: 
         own_member.stop()
         assert own_member.start()
     tasks = store.tasks("mail")
-    assert {(task.state, task.abandonments) for task in tasks} == {("COMPLETED", 0)}
+    assert {(task.state, task.lease_expirations) for task in tasks} == {("COMPLETED", 0)}
     store.close()
 
 
@@ -385,7 +377,7 @@ if __name__ == "__main__":
     threading.Thread(target=after_main).start()
 """)
     task = store.get(store.create("mail").id, wait=60)
-    assert (task.state, task.abandonments) == ("COMPLETED", 0)
+    assert (task.state, task.lease_expirations) == ("COMPLETED", 0)
     if not daemon:
         store.create("stop")
     assert (worker.wait(), worker.output.read_text()) == (0, "")

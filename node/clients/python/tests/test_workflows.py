@@ -1,7 +1,5 @@
 """Workflows, typed results and middleware, with a store and with the test helpers."""
 
-from __future__ import annotations
-
 import pickle
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -9,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import TIMEOUT, Member, until
+from conftest import TIMEOUT, until
 from pydantic import BaseModel
 from test_worker import running_worker
 
@@ -108,11 +106,11 @@ def test_a_handler_process_starts_nothing_that_it_prefetched_for_a_paused_group(
     assert calls.read_text().split() == [created[300].id]
 
 
-def test_a_workflow_has_a_status_beside_its_tuple() -> None:
+def test_a_workflow_shows_and_pickles_its_status() -> None:
     store = RecordingStore()
     workflow = store.workflow(store.create_workflow(step("charges"), step("shipping")))
-    copy = pickle.loads(pickle.dumps(workflow))  # noqa: S301
-    assert (len(copy), copy, copy.status) == (3, workflow, "RUNNING")
+    assert "status='RUNNING'" in repr(workflow)
+    assert pickle.loads(pickle.dumps(workflow)) == workflow  # noqa: S301
 
 
 def test_only_create_workflow_flags_a_first_step(store: Store) -> None:
@@ -121,16 +119,6 @@ def test_only_create_workflow_flags_a_first_step(store: Store) -> None:
     with pytest.raises(DuplicateError):
         store.create_workflow(steps)
     assert store.write(*steps.effects).done
-
-
-def test_always_steps_need_no_feature_level_8(tmp_path: Path) -> None:
-    member = Member(tmp_path / "member", "--feature-level=7")
-    try:
-        with Store(member.endpoint) as store:
-            report = store.create_workflow(step("parts"), step("reports", always=True))
-            assert store.get(report).state == "PENDING"
-    finally:
-        member.kill()
 
 
 def test_a_purge_spares_a_result_that_the_next_step_needs(store: Store) -> None:
@@ -158,10 +146,9 @@ def test_the_helpers_run_transactions_and_keep_schedules() -> None:
         store.put("key", 1)
 
 
-@pytest.mark.parametrize(("options", "second"), [({}, "unset"), ({"keep_context": True}, "acme")])
-def test_context_variables_end_with_their_task_by_default(store: Store, options: Any, second: str) -> None:
+def test_context_variables_end_with_their_task(store: Store) -> None:
     tenant: ContextVar[str] = ContextVar("tenant", default="unset")
-    worker = Worker(store, concurrency=1, **options)
+    worker = Worker(store, concurrency=1)
 
     @worker.handler("mail")
     def handle(task: Task) -> str:
@@ -171,7 +158,7 @@ def test_context_variables_end_with_their_task_by_default(store: Store, options:
 
     ids = [store.create("mail", name).id for name in ("acme", "globex")]
     with running_worker(worker):
-        assert [store.result(one, TIMEOUT) for one in ids] == ["unset", second]
+        assert [store.result(one, TIMEOUT) for one in ids] == ["unset", "unset"]
 
 
 def test_middleware_wraps_functions_and_coroutines() -> None:

@@ -27,7 +27,7 @@ use crate::transport::period::Period;
 use crate::transport::slots::{Lanes, Slot, is_pending};
 use crate::transport::token::TokenFile;
 use crate::v1;
-use crate::workflow::{check_status_filter, warn_if_workflow_continues};
+use crate::workflow::warn_if_workflow_continues;
 
 /// Default deadline of a call, including retries. Its `wait_ms` is added.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(30);
@@ -102,11 +102,10 @@ impl TaskStoreClient {
     /// Creates a client that connects lazily. Fails only if the settings are invalid.
     pub fn connect(endpoints: &Endpoints) -> Result<TaskStoreClient, ConnectError> {
         let addresses = endpoints.addresses.len();
-        Ok(TaskStoreClient::new(
-            connections(endpoints)?,
-            addresses,
-            None,
-        ))
+        Ok(TaskStoreClient {
+            token: TokenFile::from_env(&endpoints.trust),
+            ..TaskStoreClient::new(connections(endpoints)?, addresses, None)
+        })
     }
 
     pub(crate) fn recorder(&self) -> Option<&Recorder> {
@@ -133,12 +132,12 @@ impl TaskStoreClient {
         TaskStoreClient {
             members: Arc::new(members),
             deadline: CALL_DEADLINE,
-            token: TokenFile::from_env(),
+            token: TokenFile::default(),
         }
     }
 
     /// Sets the bearer token file, which is reloaded when it changes. Defaults to `TASKSTORE_TOKEN_FILE`, or else to
-    /// `/var/run/secrets/taskstore/token` if it exists. The token is sent only over TLS or to loopback.
+    /// the [mounted](Endpoints::mounted) token. The token is sent only over TLS or to loopback.
     pub fn with_token_file(self, path: impl Into<PathBuf>) -> TaskStoreClient {
         let token = TokenFile::at(path.into());
         TaskStoreClient { token, ..self }
@@ -157,8 +156,8 @@ impl TaskStoreClient {
         self.members.view.incarnation()
     }
 
-    /// Restores a saved [`incarnation`](Self::incarnation), so that older members stay fenced off across restarts of
-    /// the application.
+    /// Restores a saved [`incarnation`](Self::incarnation), so that members of earlier ones stay fenced off across
+    /// restarts of the application.
     pub fn with_incarnation(self, incarnation: u16) -> TaskStoreClient {
         self.members.view.raise_incarnation(incarnation);
         self
@@ -173,9 +172,25 @@ impl TaskStoreClient {
         self.call(request).await
     }
 
-    /// Creates several tasks, generating missing ids. Each succeeds or fails on its own, but the call fails with
-    /// `QUEUE_FULL` if a full namespace takes none.
+    /// Creates several tasks, generating missing ids. Fails with the error of the first task that is rejected, although
+    /// the others are created.
     pub async fn create_batch(
+        &self,
+        request: v1::CreateBatchRequest,
+    ) -> Result<v1::CreateBatchResponse, CallError> {
+        let created = self.try_create_batch(request).await?;
+        for (index, item) in created.results.iter().enumerate() {
+            if let Some(v1::create_result::Result::Error(error)) = &item.result {
+                let message = format!("tasks[{index}]: {}", error.message);
+                return Err(CallError::local(error.code.into(), &error.reason, message));
+            }
+        }
+        Ok(created)
+    }
+
+    /// Like [`create_batch`](Self::create_batch), but a rejected task has its error in the results. The call still fails
+    /// with `QUEUE_FULL` if a full namespace takes none.
+    pub async fn try_create_batch(
         &self,
         mut request: v1::CreateBatchRequest,
     ) -> Result<v1::CreateBatchResponse, CallError> {
@@ -202,19 +217,6 @@ impl TaskStoreClient {
         let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
         let client = self.clone().with_deadline(deadline);
         client.send(request, may_split).await
-    }
-
-    /// Creates or replaces a schedule, but leaves a paused one paused, so an application can call it at every start.
-    pub async fn ensure_schedule(
-        &self,
-        mut request: v1::SetScheduleRequest,
-    ) -> Result<v1::Schedule, CallError> {
-        let (namespace, name) = (request.namespace.clone(), request.name.clone());
-        match self.call(v1::GetScheduleRequest { namespace, name }).await {
-            Err(error) if error.reason() == "SCHEDULE_NOT_FOUND" => {}
-            found => request.paused |= found?.paused,
-        }
-        self.call(request).await
     }
 
     /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
@@ -284,7 +286,6 @@ impl TaskStoreClient {
             let (response, is_cut_short) = self.retry(&mut request, &wait, history).await?;
             if !is_cut_short {
                 warn_if_workflow_continues(&request, &response);
-                check_status_filter(&request, &response)?;
                 return Ok(response);
             }
             if !is_pending(&response) {

@@ -55,7 +55,7 @@ impl std::fmt::Debug for Pem {
 }
 
 impl Pem {
-    fn read(&self) -> Result<String, ConnectError> {
+    pub(crate) fn read(&self) -> Result<String, ConnectError> {
         match self {
             Self::Text(text) => Ok(text.clone()),
             Self::File(path) => std::fs::read_to_string(path)

@@ -21,7 +21,7 @@ mod endpoints;
 mod error;
 mod lease;
 mod method;
-mod queues;
+mod mounted;
 mod records;
 pub mod testing;
 #[cfg(feature = "opentelemetry")]

@@ -171,6 +171,11 @@ impl crate::method::Method for SetQueueRequest {
     const PATH: &str = "/taskstore.v1.Queues/Set";
     const CHANGES: bool = true;
 }
+impl crate::method::Method for UpdateQueueRequest {
+    type Answer = Queue;
+    const PATH: &str = "/taskstore.v1.Queues/Update";
+    const CHANGES: bool = true;
+}
 impl crate::method::Method for PauseQueueRequest {
     type Answer = Queue;
     const PATH: &str = "/taskstore.v1.Queues/Pause";
@@ -198,6 +203,11 @@ impl crate::method::Paged for ListGroupsRequest {
 impl crate::method::Method for SetGroupRequest {
     type Answer = Group;
     const PATH: &str = "/taskstore.v1.Queues/SetGroup";
+    const CHANGES: bool = true;
+}
+impl crate::method::Method for UpdateGroupRequest {
+    type Answer = Group;
+    const PATH: &str = "/taskstore.v1.Queues/UpdateGroup";
     const CHANGES: bool = true;
 }
 impl crate::method::Method for PauseGroupRequest {
@@ -232,6 +242,16 @@ impl crate::method::Method for GetScheduleRequest {
 impl crate::method::Method for SetScheduleRequest {
     type Answer = Schedule;
     const PATH: &str = "/taskstore.v1.Schedules/Set";
+    const CHANGES: bool = true;
+}
+impl crate::method::Method for PauseScheduleRequest {
+    type Answer = Schedule;
+    const PATH: &str = "/taskstore.v1.Schedules/Pause";
+    const CHANGES: bool = true;
+}
+impl crate::method::Method for ResumeScheduleRequest {
+    type Answer = Schedule;
+    const PATH: &str = "/taskstore.v1.Schedules/Resume";
     const CHANGES: bool = true;
 }
 impl crate::method::Method for DeleteScheduleRequest {
@@ -274,7 +294,7 @@ impl crate::TaskStoreClient {
     pub async fn settle_batch(&self, request: SettleBatchRequest) -> Result<SettleBatchResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out.
+    /// Returns which of a worker's leases may have ended, for example by a cancellation, and which tasks are paused. It writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out.
     pub async fn check_leases(&self, request: CheckLeasesRequest) -> Result<CheckLeasesResponse, crate::CallError> {
         self.call(request).await
     }
@@ -282,7 +302,7 @@ impl crate::TaskStoreClient {
     pub async fn run(&self, request: RunRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Cancels a task. If it is running, its worker loses the lease.
+    /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
     pub async fn cancel(&self, request: CancelRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
@@ -354,6 +374,10 @@ impl crate::TaskStoreClient {
     pub async fn set_queue(&self, request: SetQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
+    /// Changes some of a queue's settings atomically and keeps the others, creating the queue if necessary. In JSON, null resets a setting and 0 is rejected.
+    pub async fn update_queue(&self, request: UpdateQueueRequest) -> Result<Queue, crate::CallError> {
+        self.call(request).await
+    }
     /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
     pub async fn pause_queue(&self, request: PauseQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
@@ -374,6 +398,10 @@ impl crate::TaskStoreClient {
     pub async fn set_group(&self, request: SetGroupRequest) -> Result<Group, crate::CallError> {
         self.call(request).await
     }
+    /// Changes some limits of one group atomically and keeps the others. In JSON, null resets a limit and 0 is rejected.
+    pub async fn update_group(&self, request: UpdateGroupRequest) -> Result<Group, crate::CallError> {
+        self.call(request).await
+    }
     /// Pauses one group, until it is resumed or for a time. Replaces an earlier pause.
     pub async fn pause_group(&self, request: PauseGroupRequest) -> Result<Group, crate::CallError> {
         self.call(request).await
@@ -386,7 +414,7 @@ impl crate::TaskStoreClient {
     pub async fn delete_namespace(&self, request: DeleteNamespaceRequest) -> Result<DeleteNamespaceResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature level 7.
+    /// Lists the namespaces in which the caller may read something, with their use of memory and storage.
     pub async fn list_namespaces(&self, request: ListNamespacesRequest) -> Result<ListNamespacesResponse, crate::CallError> {
         self.call(request).await
     }
@@ -396,6 +424,14 @@ impl crate::TaskStoreClient {
     }
     /// Creates or replaces a schedule. The next tick moves only if cron, time_zone, every_ms or paused changes.
     pub async fn set_schedule(&self, request: SetScheduleRequest) -> Result<Schedule, crate::CallError> {
+        self.call(request).await
+    }
+    /// Pauses a schedule. Ticks missed while it is paused are not caught up.
+    pub async fn pause_schedule(&self, request: PauseScheduleRequest) -> Result<Schedule, crate::CallError> {
+        self.call(request).await
+    }
+    /// Resumes a paused schedule.
+    pub async fn resume_schedule(&self, request: ResumeScheduleRequest) -> Result<Schedule, crate::CallError> {
         self.call(request).await
     }
     /// Deletes a schedule if it exists. Tasks that it has created remain.

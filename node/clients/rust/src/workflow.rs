@@ -122,16 +122,16 @@ impl Steps {
     }
 
     /// Flags a first step if no step has a flag, or the store would take the steps for plain dependencies.
-    fn marked(&self) -> Option<Steps> {
+    fn marked(mut self) -> Steps {
         let has_flag = |Step { task, .. }: &Step| {
             task.needs_success || task.cleanup || !task.waits_with.is_empty()
         };
-        if self.steps.len() == 1 || self.steps.iter().any(has_flag) {
-            return None;
+        if !self.steps.iter().any(has_flag)
+            && let [_, .., first] = &mut self.steps[..]
+        {
+            first.task.needs_success = true;
         }
-        let mut marked = self.clone();
-        marked.steps.last_mut()?.task.needs_success = true;
-        Some(marked)
+        self
     }
 
     /// Returns the effects that create the steps as part of a transaction.
@@ -166,23 +166,6 @@ pub(crate) fn warn_if_workflow_continues(request: &dyn Any, response: &dyn Any) 
     }
 }
 
-/// Over gRPC, an older store ignores a filter by status. Its caller would then act on every workflow.
-pub(crate) fn check_status_filter(request: &dyn Any, response: &dyn Any) -> Result<(), CallError> {
-    if let Some(v1::ListWorkflowsRequest { statuses, .. }) = request.downcast_ref()
-        && let Some(v1::ListWorkflowsResponse { workflows, .. }) = response.downcast_ref()
-        && !statuses.is_empty()
-        && workflows.iter().any(|it| !statuses.contains(&it.status))
-    {
-        let message = "listing workflows by status requires feature level 10".to_owned();
-        return Err(CallError::local(
-            Code::Unimplemented,
-            "FEATURE_NOT_ACTIVE",
-            message,
-        ));
-    }
-    Ok(())
-}
-
 impl TaskStoreClient {
     /// Creates up to 1,000 steps atomically, and returns the id of the last one. The workflow stops at a step that is
     /// dead-lettered or cancelled, until that step is retried.
@@ -192,25 +175,12 @@ impl TaskStoreClient {
         steps: Steps,
     ) -> Result<String, CallError> {
         let id = steps.last()?.task.id.clone();
-        if let Some(marked) = steps.marked() {
-            match self.write_steps(namespace, marked).await {
-                // Stores below feature level 8 reject the flag.
-                Err(error) if matches!(error.reason(), "FEATURE_NOT_ACTIVE" | "INVALID_FIELD") => {}
-                written => return written.map(|()| id),
-            }
-        }
-        self.write_steps(namespace, steps).await.map(|()| id)
-    }
-
-    async fn write_steps(&self, namespace: &str, steps: Steps) -> Result<(), CallError> {
-        let effects = steps.into_effects()?;
-        self.write(v1::WriteRequest {
+        let request = v1::WriteRequest {
             namespace: namespace.into(),
-            effects,
+            effects: steps.marked().into_effects()?,
             ..Default::default()
-        })
-        .await
-        .map(drop)
+        };
+        self.write(request).await.map(|_| id)
     }
 
     /// Like [`create_workflow`](Self::create_workflow), but succeeds without creating anything if the id of a step

@@ -74,6 +74,12 @@ fn unimplemented<T>() -> GrpcResult<T> {
 
 #[tonic::async_trait]
 impl Tasks for MockMember {
+    async fn list_workflows(
+        &self,
+        _: Request<v1::ListWorkflowsRequest>,
+    ) -> GrpcResult<v1::ListWorkflowsResponse> {
+        unimplemented()
+    }
     async fn create(&self, request: Request<v1::CreateRequest>) -> GrpcResult<v1::CreateResponse> {
         let incarnations = request.metadata().get(INCARNATION_HEADER);
         let incarnations =
@@ -509,7 +515,7 @@ async fn a_worker_settles_with_the_result_of_its_handler() {
     let Some(Received::Claim(claim)) = member.received.recv().await else {
         panic!()
     };
-    assert_eq!((claim.tasks_max, claim.worker.as_str()), (8, "w"));
+    assert_eq!((claim.max_tasks, claim.worker.as_str()), (8, "w"));
     let (mut completed, mut failed) = (Vec::new(), Vec::new());
     for _ in 0..3 {
         match member.received.recv().await.unwrap() {
@@ -751,7 +757,7 @@ async fn progress_is_throttled_and_the_last_report_precedes_a_failure() {
 /// A task with a timeout of a minute, as a repeated claim returns it near the end of that minute.
 fn nearly_timed_out() -> v1::ClaimedTask {
     let mut claimed = claimed("hangs", 900);
-    claimed.task.as_mut().unwrap().run_ms_max = MINUTE_MS;
+    claimed.task.as_mut().unwrap().timeout_ms = MINUTE_MS;
     claimed
 }
 

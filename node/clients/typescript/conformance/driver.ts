@@ -5,7 +5,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { BatchError, Failure, Release, Store, StoreError, TestStore, Worker } from "../src/index.js";
 import { chain, queue, runAll, step } from "../src/index.js";
-import type { Created, Group, HandlerContext, Steps, Task, TaskState, WorkflowStatus } from "../src/index.js";
+import type {
+  Created,
+  Effect,
+  Group,
+  Schedule,
+  Steps,
+  Task,
+  TaskState,
+  WorkerContext,
+  WorkflowStatus,
+  WriteOptions,
+} from "../src/index.js";
 
 type Data = { json: string } | { bytes: string };
 
@@ -28,12 +39,14 @@ interface WorkflowNode {
 }
 
 /** The arguments of all commands. Each has only its own. */
-type Command = Record<"call" | "queue" | "id" | "name" | "key" | "prefix" | "message", string> &
-  Record<"kind" | "group" | "value" | "by" | "revision", string> &
-  Record<"n" | "target" | "priority" | "delay_ms" | "tasks_max" | "wait_ms" | "lease_ms", number> &
-  Record<"running_max" | "starts_max" | "every_ms" | "concurrency" | "grace_ms" | "timeout_ms", number> &
+type Command = Record<"call" | "queue" | "to" | "id" | "name" | "key" | "prefix" | "message", string> &
+  Record<"kind" | "group" | "value" | "by", string> &
+  Record<"n" | "target" | "priority" | "delay_ms" | "max_tasks" | "wait_ms" | "lease_ms", number> &
+  Record<"max_concurrency" | "rate_limit" | "every_ms" | "concurrency" | "grace_ms" | "timeout_ms" | "ttl_ms", number> &
   Record<"payload" | "result", Data> & {
     as?: "json" | "bytes";
+    revision?: string;
+    all?: boolean;
     any_member?: boolean;
     abortable?: boolean;
     typed?: boolean;
@@ -73,13 +86,20 @@ function find<K, V>(map: Map<K, V>, key: K): V {
 
 const signalOf = (n: number) => find(aborts.set(n, new AbortController()), n).signal;
 
-const fromData = (data: Data): unknown => ("json" in data ? JSON.parse(data.json) : Buffer.from(data.bytes, "base64"));
+// JSON with every digit of a large integer.
+const { rawJSON } = JSON as JSON & { rawJSON: (text: string) => object };
+const stringify = (value: unknown) =>
+  JSON.stringify(value, (_, one: unknown) => (typeof one === "bigint" ? rawJSON(`${one}`) : one));
+const parse = (text: string): unknown =>
+  JSON.parse(text, (_, one: unknown, { source = "" }: { source?: string } = {}) =>
+    /^-?\d+$/.test(source) && !Number.isSafeInteger(one) ? BigInt(source) : one,
+  );
+
+const fromData = (data: Data): unknown => ("json" in data ? parse(data.json) : Buffer.from(data.bytes, "base64"));
 
 function toData(value: unknown): Data {
   if (value === undefined) return { bytes: "" };
-  return value instanceof Uint8Array
-    ? { bytes: Buffer.from(value).toString("base64") }
-    : { json: JSON.stringify(value) };
+  return value instanceof Uint8Array ? { bytes: Buffer.from(value).toString("base64") } : { json: stringify(value) };
 }
 
 function toTask(task: Task, as: Command["as"]): object {
@@ -95,7 +115,24 @@ function toTask(task: Task, as: Command["as"]): object {
 }
 
 function toGroup(group: Group): object {
-  return { ...group, running_max: group.settings?.maxConcurrency };
+  return { ...group, max_concurrency: group.settings.maxConcurrency ?? 0 };
+}
+
+function toSchedule({ queue, everyMs, paused }: Schedule): object {
+  return { queue, every_ms: everyMs, paused };
+}
+
+/** Leaves out the arguments that the command lacks, because a filter rejects `undefined`. */
+function given<T extends object>(filter: T): T {
+  return Object.fromEntries(Object.entries(filter).filter(([, value]) => value !== undefined)) as T;
+}
+
+function toTransaction({ key, revision, value, queue, payload }: Command): [Effect[], WriteOptions] {
+  const effects = [
+    { put: key, value: parse(value) },
+    { create: queue, payload: fromData(payload) },
+  ];
+  return [effects, { when: revision === undefined ? [] : [{ key, revision: BigInt(revision) }] }];
 }
 
 function toSteps(queue: string, { parallel, chain: parts, unique_key, ...options }: WorkflowNode): Steps {
@@ -104,16 +141,14 @@ function toSteps(queue: string, { parallel, chain: parts, unique_key, ...options
   return step(queue, options.id ?? "", { ...options, uniqueKey: unique_key });
 }
 
-async function collect<T>(items: AsyncIterable<T>, pick: keyof T | ((item: T) => object)): Promise<unknown[]> {
-  const all = [];
-  for await (const item of items) all.push(typeof pick === "function" ? pick(item) : item[pick]);
-  return all;
+function collect<T>(items: AsyncIterable<T>, pick: keyof T | ((item: T) => object)): Promise<unknown[]> {
+  return Array.fromAsync(items, (item) => (typeof pick === "function" ? pick(item) : item[pick]));
 }
 
 async function follow(
   script: Script,
   task: Task,
-  { signal, setProgress }: HandlerContext,
+  { signal, setProgress }: WorkerContext,
   as: Command["as"],
 ): Promise<unknown> {
   const finished = new Promise<void>((resolve) => holds.set(task.id, resolve));
@@ -175,8 +210,8 @@ const calls: Record<string, (command: Command) => unknown> = {
       );
     }
   },
-  claim: async ({ queue, tasks_max, wait_ms, lease_ms, as }) => {
-    const tasks = await store.claim(queue, { maxTasks: tasks_max, waitMs: wait_ms, leaseMs: lease_ms });
+  claim: async ({ queue, max_tasks, wait_ms, lease_ms, as }) => {
+    const tasks = await store.claim(queue, { maxTasks: max_tasks, waitMs: wait_ms, leaseMs: lease_ms });
     for (const task of tasks) claimed.set(task.id, task);
     return tasks.map((task) => toTask(task, as));
   },
@@ -189,21 +224,22 @@ const calls: Record<string, (command: Command) => unknown> = {
     const result = await store.result(queue, id);
     return toData(as === "bytes" ? (await store.get(queue, id)).rawResult : result);
   },
-  tasks: ({ queue }) => collect(store.tasks(queue), "id"),
+  tasks: ({ queue, group }) => collect(store.tasks(queue, given({ group })), "id"),
   cancel: ({ id }) => store.cancel(id),
   run_now: ({ id }) => store.runNow(id),
   delete_task: ({ id }) => store.deleteTask(id),
-  act: ({ action, queue, state }) => store.act(action, queue, { states: state && [state] }),
+  act: ({ action, queue, state, group, all }) =>
+    store.act(action, queue, given({ states: state && [state], group, all })),
 
   queue: async ({ queue }) => {
     const { paused, settings } = await store.queue(queue);
-    return { paused, running_max: settings?.maxConcurrency };
+    return { paused, max_concurrency: settings.maxConcurrency ?? 0 };
   },
   create_workflow: ({ queue, steps, exist_ok }) =>
     store.createWorkflow(toSteps(queue, { chain: steps }), { existOk: exist_ok }),
   child_results: ({ queue: name, kind, id }) => store.childResults(queue(name, { kind }), id),
   workflows: ({ state, status }) =>
-    collect(store.workflows({ states: state && [state], statuses: status && [status] }), (one) => ({
+    collect(store.workflows(given({ states: state && [state], statuses: status && [status] })), (one) => ({
       ...one,
       failed_step: one.failedStep,
       failing_step: one.failingStep,
@@ -217,55 +253,43 @@ const calls: Record<string, (command: Command) => unknown> = {
   },
   act_on_workflow: ({ action, id }) => store.actOnWorkflow(action, id),
   set_group_rate: ({ queue, every_ms }) => store.setQueue(queue, { groupRateLimit: 1, groupRatePeriodMs: every_ms }),
-  set_group: ({ queue, group, running_max, starts_max, every_ms }) =>
+  set_group: ({ queue, group, max_concurrency, rate_limit, every_ms }) =>
     store
-      .setGroup(queue, group, { maxConcurrency: running_max, rateLimit: starts_max, ratePeriodMs: every_ms })
+      .setGroup(queue, group, { maxConcurrency: max_concurrency, rateLimit: rate_limit, ratePeriodMs: every_ms })
       .then(toGroup),
   pause_group: ({ queue, group, delay_ms }) => store.pauseGroup(queue, group, { durationMs: delay_ms }).then(toGroup),
   resume_group: ({ queue, group }) => store.resumeGroup(queue, group).then(toGroup),
   groups: ({ queue, overridden }) => collect(store.groups(queue, { overridden }), toGroup),
-  set_queue: ({ queue, running_max }) => store.setQueue(queue, { maxConcurrency: running_max }),
+  set_queue: ({ queue, max_concurrency }) => store.setQueue(queue, { maxConcurrency: max_concurrency }),
+  copy_settings: async ({ queue, to, rate_limit }) =>
+    store.setQueue(to, { ...(await store.queue(queue)).settings, rateLimit: rate_limit }),
   stats: ({ queue }) => store.stats(queue),
   queues: () => collect(store.queues(), "queue"),
-  namespaces: async () => {
-    const listed = [];
-    for await (const { namespace, memory } of store.namespaces()) {
-      listed.push({ namespace, memory_bytes: memory.usedBytes });
-    }
-    return listed;
-  },
+  namespaces: () =>
+    collect(store.namespaces(), ({ namespace, memory }) => ({ namespace, memory_bytes: memory.usedBytes })),
   pause: ({ queue }) => store.pause(queue),
   resume: ({ queue }) => store.resume(queue),
   delete_queue: ({ queue }) => store.deleteQueue(queue),
   set_schedule: ({ name, queue, payload, every_ms }) =>
     store.setSchedule(name, queue, fromData(payload), { everyMs: every_ms }),
-  schedule: async ({ name }) => {
-    const { queue, everyMs, paused } = await store.schedule(name);
-    return { queue, every_ms: everyMs, paused };
-  },
+  schedule: ({ name }) => store.schedule(name).then(toSchedule),
+  pause_schedule: ({ name }) => store.pauseSchedule(name).then(toSchedule),
+  resume_schedule: ({ name }) => store.resumeSchedule(name).then(toSchedule),
   schedules: () => collect(store.schedules(), "name"),
   run_schedule: ({ name }) => store.runSchedule(name),
   delete_schedule: ({ name }) => store.deleteSchedule(name),
 
   record: async ({ n, key, any_member, abortable }) => {
     const record = await (any_member ? view : store).record(key, abortable ? { signal: signalOf(n) } : {});
-    return record ? { value: JSON.stringify(record.json()), revision: record.revision } : null;
+    return record ? { value: stringify(record.json()), revision: record.revision } : null;
   },
   records: ({ prefix, any_member }) => collect((any_member ? view : store).records(prefix), "key"),
-  put: ({ key, value, any_member }) => (any_member ? view : store).put(key, JSON.parse(value)),
+  put: ({ key, value, ttl_ms, any_member }) => (any_member ? view : store).put(key, parse(value), { ttlMs: ttl_ms }),
   delete: ({ key }) => store.delete(key),
   add: async ({ n, key, by, abortable }) =>
     String(await store.add(key, BigInt(by), abortable ? { signal: signalOf(n) } : {})),
-  write: ({ key, revision, value, queue, payload }) =>
-    store.write(
-      [
-        { put: key, value: JSON.parse(value) },
-        { create: queue, payload: fromData(payload) },
-      ],
-      {
-        when: [{ key, revision: BigInt(revision) }],
-      },
-    ),
+  write: (command) => store.tryWrite(...toTransaction(command)),
+  commit: (command) => store.write(...toTransaction(command)),
   lock: ({ key, lease_ms }) =>
     new Promise((resolve, reject) => {
       const released: Promise<void> = store.lock(
@@ -283,7 +307,7 @@ const calls: Record<string, (command: Command) => unknown> = {
   unlock: ({ key }) => find(locks, key)(),
   watch: async ({ prefix }) => {
     for await (const records of store.watch(prefix)) {
-      const values = Array.from(records, ([key, record]) => [key, JSON.stringify(record.json())] as const);
+      const values = Array.from(records, ([key, record]) => [key, stringify(record.json())] as const);
       emit("records", { records: Object.fromEntries(values) });
     }
   },

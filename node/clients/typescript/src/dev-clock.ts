@@ -26,6 +26,7 @@ const REASONS: Record<string, string | undefined> = {
   GROUP_LIMIT: "a concurrency limit",
   RATE: "a rate limit",
   TURN: "the tasks ahead",
+  ISOLATION: "crash isolation",
 };
 
 type Counts = Record<"created" | "running" | "available" | "unfinished", number>;
@@ -140,8 +141,7 @@ export class DevClock {
 
   #timer(kind: Timer["kind"], queue: string, name: string, realDueMs: number): Timer {
     const key = JSON.stringify([kind, queue, name, realDueMs]);
-    const skippedMs = this.#skippedBefore.get(key) ?? this.skippedMs;
-    this.#skippedBefore.set(key, skippedMs);
+    const skippedMs = this.#skippedBefore.getOrInsert(key, this.skippedMs);
     return { kind, queue, name, realDueMs, dueMs: realDueMs + skippedMs };
   }
 

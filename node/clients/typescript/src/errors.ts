@@ -11,15 +11,9 @@ export class StoreError extends Error {
     readonly detail: string,
     /** The field, limit or id that the error concerns. */
     readonly facts: Readonly<Record<string, unknown>> = {},
-    options?: { cause?: unknown },
+    options?: ErrorOptions,
   ) {
     super(`${reason}: ${detail}`, options);
-  }
-
-  /** A batch that failed for lack of space alone is both a `BatchError` and a `StoreError`. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    const isFullBatch = this === StoreError && value instanceof BatchError && "reason" in value;
-    return isFullBatch || super[Symbol.hasInstance](value);
   }
 }
 
@@ -48,10 +42,6 @@ export class BatchError<T = unknown> extends AggregateError {
   ) {
     const errors = results.filter((result) => result instanceof StoreError);
     super(errors, `${errors.length} of ${results.length} items were rejected; first error: ${String(errors[0])}`);
-    const [first] = errors;
-    if (first && results.every((result) => hasReason(result, "QUEUE_FULL"))) {
-      Object.assign(this, { reason: first.reason, detail: first.detail, facts: first.facts });
-    }
   }
 }
 
@@ -68,9 +58,15 @@ export function hasReason(error: unknown, ...reasons: string[]): boolean {
   return error instanceof StoreError && reasons.includes(error.reason);
 }
 
+/** Whether a member serves another version of the API. During a rolling update, other members serve this client's. */
+export function isVersionMismatch(error: unknown): boolean {
+  return error instanceof StoreError && error.reason === "INVALID_FIELD" && error.facts.field === "api_version";
+}
+
 /** Whether the same request may succeed later. */
 export function isTransient(error: unknown): boolean {
-  return hasReason(error, "NO_LEADER", "NOT_READY", "OUTCOME_UNKNOWN", "QUOTA", "UNREACHABLE", "WRONG_INCARNATION");
+  const reasons = ["NO_LEADER", "NOT_READY", "OUTCOME_UNKNOWN", "QUOTA", "UNREACHABLE", "WRONG_INCARNATION"];
+  return hasReason(error, ...reasons) || isVersionMismatch(error);
 }
 
 /** Whether someone else may hold the task or record by now. */
@@ -80,7 +76,7 @@ export function isLeaseLost(error: unknown): boolean {
 
 /** Whether the request's content was rejected, so that it can never succeed. */
 export function isMalformed(error: unknown): boolean {
-  return hasReason(error, "INVALID_FIELD", "TOO_LARGE");
+  return hasReason(error, "INVALID_FIELD", "TOO_LARGE") && !isVersionMismatch(error);
 }
 
 /** Returns the results of a batch, or throws `BatchError` if any is an error. */

@@ -1,5 +1,5 @@
-import { describe, errorInfo, type ErrorInfo } from "./error-info.js";
-import { encodeResult, integer, type Body } from "./protocol/codec.js";
+import { describe, errorInfo, innerErrors, type ErrorInfo } from "./error-info.js";
+import { delay, encode, integer, rejectUnknown, type Body } from "./protocol/codec.js";
 import type { Task } from "./task.js";
 
 /** The store keeps 4,096 bytes of an error, so sending more characters than that is pointless. */
@@ -19,10 +19,11 @@ export class Failure extends Error {
   readonly retryAfterMs: number | undefined;
   readonly discard: boolean;
 
-  constructor(message: string, options: FailureOptions = {}) {
-    super(message, options);
-    this.retryAfterMs = options.retryAfterMs === undefined ? undefined : integer("retryAfterMs", options.retryAfterMs);
-    this.discard = options.discard ?? false;
+  constructor(message: string, { retryAfterMs, discard = false, cause, ...rest }: FailureOptions = {}) {
+    super(message, cause === undefined ? undefined : { cause });
+    rejectUnknown(rest);
+    this.retryAfterMs = retryAfterMs === undefined ? undefined : delay("retryAfterMs", retryAfterMs);
+    this.discard = discard;
   }
 }
 
@@ -38,9 +39,10 @@ export class Release extends Error {
   readonly delayMs: number;
   readonly pauseGroup: boolean;
 
-  constructor({ delayMs = 0, pauseGroup = false }: ReleaseOptions = {}) {
+  constructor({ delayMs = 0, pauseGroup = false, ...rest }: ReleaseOptions = {}) {
     super("the task was released");
-    this.delayMs = integer("delayMs", delayMs);
+    rejectUnknown(rest);
+    this.delayMs = delay("delayMs", delayMs);
     this.pauseGroup = pauseGroup;
   }
 }
@@ -78,32 +80,51 @@ export function settleJson(lease: LeaseJson, { action, fields }: Settle): Body {
   return { [action]: { id: lease.id, lease_token: lease.lease_token, ...fields } };
 }
 
+/**
+ * Returns the outcome that a thrown error asks for, if any, also from inside an `AggregateError` or `SuppressedError`.
+ * A dead letter wins over a retry, a retry over a release, and a longer delay over a shorter one.
+ */
+export function requestedOutcome(thrown: unknown): Settle | undefined {
+  if (thrown instanceof Failure || thrown instanceof Release) return encodeOutcome(thrown);
+  const all = new Set([thrown]);
+  for (const error of all) for (const inner of innerErrors(error)) all.add(inner);
+  const [failure] = [...all]
+    .filter((error) => error instanceof Failure)
+    .sort((a, b) => Number(b.discard) - Number(a.discard) || (b.retryAfterMs ?? -1) - (a.retryAfterMs ?? -1));
+  if (failure) {
+    const { message, discard, retryAfterMs } = failure;
+    return encodeOutcome(new Failure(message, { discard, retryAfterMs, cause: thrown }));
+  }
+  const releases = [...all].filter((error) => error instanceof Release);
+  const [release] = releases.sort((a, b) => b.delayMs - a.delayMs);
+  if (!release) return undefined;
+  // The store records no error for a release, so the worker logs the others.
+  const hasOthers = [...all].some((error) => !(error instanceof Release) && innerErrors(error).length === 0);
+  return { ...encodeOutcome(release), error: hasOthers ? errorInfo(thrown) : undefined };
+}
+
 export function encodeOutcome(outcome: Outcome): Settle {
   if (outcome instanceof Release) {
-    // Older stores reject these fields, even if they are false.
-    const flags = {
+    const fields = {
+      delay_ms: outcome.delayMs || undefined,
       pause_group: outcome.pauseGroup || undefined,
       unhandled: outcome instanceof Unhandled || undefined,
     };
-    return { ...RELEASE, fields: { delay_ms: outcome.delayMs || undefined, ...flags } };
+    return { ...RELEASE, fields };
   }
   if (outcome instanceof Failure) {
     const info = errorInfo(outcome);
-    const error = wellFormed(describe({ message: info.message, cause: info.cause }).slice(0, ERROR_LENGTH_MAX));
+    // The store rejects lone surrogates.
+    const error = describe({ message: info.message, cause: info.cause }).slice(0, ERROR_LENGTH_MAX).toWellFormed();
     const fields = { error, retry_after_ms: outcome.retryAfterMs, discard: outcome.discard };
     return { action: "fail", fields, size: Buffer.byteLength(error), error: info };
   }
-  const result = encodeResult(outcome.result);
+  const result = encode(outcome.result);
   return { action: "complete", fields: { result }, size: result.length };
 }
 
-/** A lease renewal. An empty progress is omitted, because older stores reject the field. */
+/** A lease renewal. An empty progress keeps the stored one. */
 export function encodeRenewal(leaseMs = 0, progress = ""): Settle {
-  const fields = { lease_ms: integer("leaseMs", leaseMs), progress: progress ? wellFormed(progress) : undefined };
+  const fields = { lease_ms: integer("leaseMs", leaseMs), progress: progress.toWellFormed() };
   return { action: "extend", fields, size: Buffer.byteLength(progress) };
-}
-
-/** Replaces lone surrogates, which the store rejects. */
-function wellFormed(text: string): string {
-  return Buffer.from(text).toString();
 }

@@ -16,11 +16,8 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** Options for each task that is created through a typed queue. `kind` also selects the tasks of its handler. */
-export type QueueDefaults = Omit<
-  TaskOptions,
-  "id" | "parent" | "waitsWith" | "cleanup" | "notBeforeMs" | "expiresMs" | "startByMs"
->;
+/** Options for each task that is created through a typed queue. `kind` also selects the tasks of its handler, lists and bulk actions. */
+export type QueueDefaults = Omit<TaskOptions, "id" | "parent" | "waitsWith" | "cleanup" | "notBeforeMs" | "expiresMs">;
 
 /** A queue's name with the types of its payloads and results. Producers and workers share it. */
 export interface Queue<Payload = unknown, Result = unknown> {
@@ -49,9 +46,9 @@ export interface NotJson {
 }
 
 /** `T`, with `NotJson` in place of the types that JSON would turn into others. `queue<Json<T>>` rejects those. */
-export type Json<T> = T extends string | number | boolean | ((...args: never) => unknown)
+export type Json<T> = T extends string | number | bigint | boolean | ((...args: never) => unknown)
   ? T
-  : T extends Date | RegExp | bigint | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | Uint8Array
+  : T extends Date | RegExp | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | Uint8Array
     ? NotJson
     : T extends readonly (infer Item)[]
       ? readonly Json<Item>[]
@@ -79,6 +76,19 @@ export function defaultsOf(queue: QueueRef): QueueDefaults {
 
 export function nameOf(queue: QueueRef): string {
   return typeof queue === "string" ? queue : queue.name;
+}
+
+/** Returns the name for a call that cannot be limited to one kind. */
+export function wholeQueue(queue: QueueRef): string {
+  const [name, { kind }] = [nameOf(queue), defaultsOf(queue)];
+  if (kind) throw new TypeError(`this call applies to all kinds in queue ${name}, not only to ${kind}: pass its name`);
+  return name;
+}
+
+/** Adds the queue's kind, if it has one, to a filter. */
+export function withKind(queue: QueueRef, filter: object): object {
+  const { kind } = defaultsOf(queue);
+  return kind ? { kind, ...filter } : filter;
 }
 
 /** Whether a task has the queue's name, and its kind if it has one. */

@@ -1,19 +1,21 @@
 // What a `TestStore` holds, and how it responds to requests.
 
+import { isDeepStrictEqual } from "node:util";
 import { StoreError } from "./errors.js";
 import type { Settle } from "./outcome.js";
-import { checkNewTask } from "./protocol/limits.js";
-import type { NewTaskJson, TaskJson } from "./protocol/v1.js";
+import type { Body } from "./protocol/codec.js";
+import { checkNewTask, checkSettings, withStartTime } from "./protocol/limits.js";
+import { decodeNewTask, type CreateResponseJson, type NewTaskJson, type TaskJson } from "./protocol/v1.js";
 
 export interface Request {
   method: string;
   path: string;
   query?: object;
-  body?: object;
+  body?: Body;
   waitMs?: number;
 }
 
-interface WriteJson {
+interface WriteJson extends Body {
   conditions: object[];
   effects: { create?: { queue: string; task: NewTaskJson }; settle?: { complete?: { id: string; result: string } } }[];
 }
@@ -26,18 +28,41 @@ const FAILING_ERROR_BYTES_MAX = 256;
 
 const isFinished = ({ state }: TaskJson) => state !== "AVAILABLE";
 
+const duplicate = (id = "") => new StoreError("DUPLICATE", `task ${id} already exists`, { id });
+
+/** Whether a create repeats that of a recorded task, by the fields that the store compares. */
+function isRepeat(known: TaskJson, queue: string, json: NewTaskJson): boolean {
+  const [first, task] = [decodeNewTask(known), decodeNewTask(json)];
+  const fields = ["kind", "contentType", "priority", "leaseMs", "payload"] as const;
+  return (
+    known.queue === queue &&
+    fields.every((field) => isDeepStrictEqual(first[field], task[field])) &&
+    (!task.maxAttempts || task.maxAttempts === first.maxAttempts) &&
+    (task.delayMs > 0 || task.notBeforeMs === first.notBeforeMs)
+  );
+}
+
 /** The tasks and queue settings that a test has created, in the JSON form of the API. */
 export class Recording {
   readonly tasks: TaskJson[] = [];
-  readonly #settings = new Map<string, object | undefined>();
+  readonly #byId = new Map<string | undefined, TaskJson>();
+  /** By queue, or by queue and group. */
+  readonly #settings = new Map<string, Body>();
 
-  create(queue: string, task: NewTaskJson): number {
+  create(queue: string, task: NewTaskJson): CreateResponseJson {
     checkNewTask(queue, task);
-    return this.tasks.push({ ...task, queue, state: "AVAILABLE" });
+    const known = this.#byId.get(task.id);
+    if (known && !isRepeat(known, queue, task)) throw duplicate(task.id);
+    if (known) return { id: task.id, revision: known.revision, existed: true };
+    const revision = String(this.tasks.length + 1);
+    const recorded: TaskJson = { ...withStartTime(task), queue, state: "AVAILABLE", revision };
+    this.tasks.push(recorded);
+    this.#byId.set(task.id, recorded);
+    return { id: task.id, revision };
   }
 
   /** Runs a request, or throws if it needs a store. */
-  respond({ method, path, query, body, waitMs }: Request): unknown {
+  respond({ method, path, query, body = {}, waitMs }: Request): unknown {
     const [, collection, id = "", rest] = path.split("/").map(decodeURIComponent);
     if (collection === "records:write") return this.#write(body as WriteJson);
     if (method === "GET" && collection === "tasks") {
@@ -46,10 +71,11 @@ export class Recording {
       return this.#find(id);
     }
     if (method === "GET" && collection === "workflows") return this.#workflow(this.#find(id), query);
-    if (collection === "queues" && rest === "groups:set") return body;
-    if (collection === "queues" && !rest && (method === "GET" || method === "PUT")) {
-      if (method === "PUT") this.#settings.set(id, body);
-      return { queue: id, rules: this.#settings.get(id) };
+    if (collection === "queues" && rest === "groups:update") {
+      return { group: body.group, settings: this.#update(`${id}/${body.group as string}`, body.settings as Body) };
+    }
+    if (collection === "queues" && !rest && (method === "GET" || method === "PATCH")) {
+      return { queue: id, settings: this.#update(id, body) };
     }
     return needsStore();
   }
@@ -77,12 +103,23 @@ export class Recording {
     else Object.assign(task, { state: "DISCARDED", error: fields.error ?? "released" });
   }
 
+  /** Applies a JSON merge patch. Resetting a rate limit also resets its period. */
+  #update(key: string, patch: Body): Body {
+    checkSettings(patch);
+    const settings = this.#settings.getOrInsert(key, {});
+    if (patch.rate_limit === null) settings.rate_period_ms = null;
+    if (patch.group_rate_limit === null) settings.group_rate_period_ms = null;
+    return Object.assign(settings, patch);
+  }
+
   #write({ conditions, effects }: WriteJson): object {
     if (conditions.some((it) => "record" in it) || !effects.every((it) => it.create ?? it.settle?.complete)) {
       throw new Error("a transaction without a store can only create and complete tasks");
     }
     const creates = effects.flatMap(({ create }) => create ?? []);
     for (const { queue, task } of creates) checkNewTask(queue, task);
+    const taken = creates.find(({ task }) => this.#byId.has(task.id));
+    if (taken) throw duplicate(taken.task.id);
     for (const { queue, task } of creates) this.create(queue, task);
     for (const fields of effects.flatMap(({ settle }) => settle?.complete ?? [])) {
       this.settle(this.#find(fields.id), { action: "complete", fields });
@@ -91,7 +128,7 @@ export class Recording {
   }
 
   #find(id: string): TaskJson {
-    const task = this.tasks.find((one) => one.id === id);
+    const task = this.#byId.get(id);
     if (!task) throw new StoreError("TASK_NOT_FOUND", `task ${id} not found`);
     return task;
   }

@@ -1,14 +1,21 @@
 import { types } from "node:util";
-import { unixMs } from "./clock.js";
-import { JSON_TYPE, decode, encodePayload, integer, newId, toFields, withJson, type Body } from "./protocol/codec.js";
-import { inGivenNames } from "./protocol/names.js";
+import { JSON_TYPE, decode, delay, encode, newId, positive, toFields, withJson, type Body } from "./protocol/codec.js";
 import * as v1 from "./protocol/v1.js";
 import { hasSchema, validate, type QueueRef } from "./queue.js";
 
+/** The options for which the store would take 0 to mean its default, or no limit. */
+const LIMITS = ["leaseMs", "maxAttempts", "timeoutMs", "expiresMs"] as const;
+
 /** Options for a new task. */
 export interface TaskOptions extends Partial<Omit<v1.NewTask, "payload">> {
-  /** Delays the task by this long. An alternative to `notBeforeMs`. */
-  delayMs?: number;
+  /** Lease duration, from 100 ms to a day. Defaults to 30 s. */
+  leaseMs?: number;
+  /** Maximum attempts before the task is dead-lettered, from 1 to 1,000. Defaults to the queue's setting. */
+  maxAttempts?: number;
+  /** An attempt that runs longer fails, even if its lease is extended. By default, there is no timeout. */
+  timeoutMs?: number;
+  /** Unix time in milliseconds at which the task is dead-lettered, if no worker has started it. */
+  expiresMs?: number;
 }
 
 /** A task to create in a batch or transaction. */
@@ -24,64 +31,38 @@ export interface Task<Payload = unknown, Result = unknown> extends Omit<v1.Task,
   /** The input of the handler. A completed task no longer has one. */
   payload: Payload;
   result: Result | undefined;
-  /** The payload as stored. Parse it yourself if it has integers above 2^53. */
+  /** The payload as stored. */
   rawPayload: Uint8Array;
   /** The result as stored. */
   rawResult: Uint8Array;
 }
 
-/** A task as a handler gets it. In `Task`, the renamed fields are optional, because a literal or copy may lack them. */
-export type ClaimedTask<Payload = unknown, Result = unknown> = Task<Payload, Result> &
-  Required<Pick<v1.Task, keyof typeof v1.TASK_EARLIER_NAMES>>;
-
-/** A new task in its JSON form. Its id and start time are fixed, which makes retries idempotent. */
+/** A new task in its JSON form. Its id is fixed, which makes retries idempotent. */
 export interface EncodedTask {
   readonly id: string;
   readonly size: number;
   readonly body: Body;
-  /** The options as they were given, for error messages. */
-  readonly options: TaskOptions;
 }
-
-const EARLIER_NAMES = Object.entries(v1.NEW_TASK_EARLIER_NAMES) as [keyof TaskOptions, keyof TaskOptions][];
 
 /** Options override defaults, unless they are `undefined`. */
 export function withDefaults(defaults: TaskOptions | undefined, options: TaskOptions): TaskOptions {
   const merged: Body = { ...defaults };
   // Either of these replaces the other.
   if ((options.delayMs ?? options.notBeforeMs) !== undefined) merged.delayMs = merged.notBeforeMs = undefined;
-  for (const [standard, earlier] of EARLIER_NAMES) {
-    if ((options[standard] ?? options[earlier]) !== undefined) merged[standard] = merged[earlier] = undefined;
-  }
   for (const [option, value] of Object.entries(options)) merged[option] = value ?? merged[option];
   return merged;
 }
 
-export function encodeTask(payload: unknown, { delayMs, ...options }: TaskOptions): EncodedTask {
+export function encodeTask(queue: QueueRef, payload: unknown, { delayMs, ...options }: TaskOptions): EncodedTask {
   const body = toFields(options, v1.NEW_TASK_FIELDS);
-  if (delayMs !== undefined) {
-    if (options.notBeforeMs !== undefined) throw new TypeError("give either delayMs or notBeforeMs");
-    // A delay that was computed from a time may already be negative.
-    if (!(delayMs <= 0)) body.not_before_ms = unixMs() + integer("delayMs", delayMs);
-  }
+  for (const name of LIMITS) positive(name, options[name]);
+  if (delayMs !== undefined) body.delay_ms = delay("delayMs", delayMs);
   const id = options.id || newId();
-  const data = encodePayload(payload);
+  const data = encode(payload);
   body.id = id;
   body.payload = data;
   if (!types.isUint8Array(payload)) body.content_type ??= JSON_TYPE;
-  return { id, size: data.length, body, options };
-}
-
-/** Runs `create`, and makes its error name each option as these tasks do. */
-export async function namingOptions<T>(tasks: readonly EncodedTask[], create: () => T | Promise<T>): Promise<T> {
-  try {
-    return await create();
-  } catch (error) {
-    return inGivenNames(
-      tasks.map((task) => task.options),
-      v1.NEW_TASK_EARLIER_NAMES,
-    )(error);
-  }
+  return { id, size: data.length, body };
 }
 
 /** Checks the payload against the queue's schema as a worker will: after a JSON round trip. */

@@ -3,16 +3,16 @@
 import type { CallOptions, StoreOptions } from "./client/base.js";
 import type { OutboxOptions, SqlTransaction } from "./client/outbox.js";
 import { Store } from "./client/store.js";
+import { allSucceeded, hasReason, type StoreError } from "./errors.js";
 import type { Settle } from "./outcome.js";
-import { decode, withJson } from "./protocol/codec.js";
-import { either } from "./protocol/names.js";
-import { COMPLETE_RESULT_BYTES_MAX, TASK_EARLIER_NAMES, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
+import { decode } from "./protocol/codec.js";
+import { COMPLETE_RESULT_BYTES_MAX, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
 import { defaultsOf, isIn, nameOf, type Destination, type Input, type Queue } from "./queue.js";
 import { needsStore, Recording, type Request } from "./recording.js";
 import {
+  decodeCreated,
   decodeTask,
   encodeTask,
-  namingOptions,
   withDefaults,
   type Created,
   type NewTask,
@@ -21,25 +21,22 @@ import {
 } from "./task.js";
 import { Attempt, type WorkerHandler } from "./worker/handler.js";
 import { Worker } from "./worker/worker.js";
-import type { Steps } from "./workflow.js";
 
 /** A task that a `TestStore` has recorded. Its payload is as sent, before any schema transforms it. */
-export type RecordedTask<Payload = unknown> = Pick<Task<Payload>, "id" | "queue" | "payload"> &
-  Omit<TaskOptions, "delayMs">;
+export type RecordedTask<Payload = unknown> = Pick<Task<Payload>, "id" | "queue" | "payload"> & TaskOptions;
 
 /**
  * Validates and records new tasks. It also reads tasks and workflows, and runs transactions that create or complete
  * tasks. It accepts queue settings and group limits, but enforces none, and a queue's counts stay 0. Every other call
- * throws. Only a workflow with `existOk` is deduplicated.
+ * throws. It deduplicates by id, but not by `uniqueKey`.
  */
 export class TestStore extends Store {
   /** @internal */
   readonly recording = new Recording();
-  #lastWorkflow = Promise.resolve();
 
   constructor({ onCreate }: Pick<StoreOptions, "onCreate"> = {}) {
     super({ onCreate });
-    const send = (request: Request) => new Promise((resolve) => resolve(this.recording.respond(request)));
+    const send = (request: Request) => Promise.try(() => this.recording.respond(request));
     const transport = Object.defineProperty({ send }, "settings", { get: needsStore });
     Object.defineProperty(this, "transport", { enumerable: false, value: transport });
     Object.assign(this.recordSession, { get: send, write: send });
@@ -51,7 +48,7 @@ export class TestStore extends Store {
       .filter((task) => !queue || isIn(queue, task))
       .map((json) => {
         const task = decodeNewTask(json);
-        return Object.assign(task, { queue: json.queue, payload: decode(task.payload, task.contentType) });
+        return { ...task, queue: json.queue, payload: decode(task.payload, task.contentType) };
       });
     return tasks as RecordedTask<I>[];
   }
@@ -63,14 +60,15 @@ export class TestStore extends Store {
   ): Promise<Created> {
     signal?.throwIfAborted();
     const task = await this.newTask(queue, payload, options);
-    return namingOptions([task], () => this.#record(nameOf(queue), task.body));
+    return this.#record(nameOf(queue), task.body);
   }
 
   override async createMany<P, I = P>(
     queue: Destination<P, I>,
     tasks: Iterable<NewTask<NoInfer<I>>>,
   ): Promise<Created[]> {
-    return (await this.newTasks(queue, tasks)).map(({ body }) => this.#record(nameOf(queue), body));
+    const encoded = await this.newTasks(queue, tasks);
+    return allSucceeded(encoded.map(({ body }) => this.#recordUnlessTaken(nameOf(queue), body)));
   }
 
   /** Records the task instead of using the transaction. */
@@ -82,19 +80,11 @@ export class TestStore extends Store {
   ): Promise<string> {
     const insert = (_: string, [name = "", row = ""]: string[]) => {
       const { json, ...task } = JSON.parse(row) as NewTaskJson & { json?: unknown };
-      return Promise.resolve(this.#record(name, json === undefined ? task : { ...encodeTask(json, {}).body, ...task }));
+      return Promise.resolve(
+        this.#recordUnlessTaken(name, json === undefined ? task : { ...encodeTask(name, json, {}).body, ...task }),
+      );
     };
     return super.createInOutbox(insert, queue, payload, options);
-  }
-
-  /** @internal */
-  protected override writeStepsOnce(effects: Steps["effects"], call: CallOptions): Promise<void> {
-    const write = async () => {
-      const ids = new Set(this.recording.tasks.map(({ id }) => id));
-      if (!effects.some(({ id }) => ids.has(id))) await this.writeSteps(effects, call);
-    };
-    // One at a time, or concurrent calls would all find nothing.
-    return (this.#lastWorkflow = this.#lastWorkflow.then(write, write));
   }
 
   override fromAnyMember(): this {
@@ -106,8 +96,16 @@ export class TestStore extends Store {
   }
 
   #record(queue: string, json: NewTaskJson): Created {
-    const count = this.recording.create(queue, json);
-    return withJson({ id: json.id ?? "", revision: BigInt(count), existed: false });
+    return decodeCreated(this.recording.create(queue, json));
+  }
+
+  #recordUnlessTaken(queue: string, json: NewTaskJson): Created | StoreError {
+    try {
+      return this.#record(queue, json);
+    } catch (error) {
+      if (hasReason(error, "DUPLICATE")) return error as StoreError;
+      throw error;
+    }
   }
 }
 
@@ -136,8 +134,7 @@ export async function runHandler<P, R, I = P>(
   { signal, ...fields }: Partial<Omit<Task, "payload">> & CallOptions = {},
 ): Promise<HandlerOutcome<R>> {
   const worker = handler instanceof Worker ? handler : new Worker(new TestStore()).handle<P, R>(queue, handler);
-  const { body } = encodeTask(payload, withDefaults(defaultsOf(queue), { contentType: fields.contentType }));
-  for (const names of Object.entries(TASK_EARLIER_NAMES)) either(fields as Record<string, unknown>, ...names);
+  const { body } = encodeTask(queue, payload, withDefaults(defaultsOf(queue), { contentType: fields.contentType }));
   const task = Object.assign(decodeTask({ ...body, queue: nameOf(queue), state: "RUNNING", attempts: 1 }), fields);
   const reported: { progress?: string } = {};
   const attempt = new Attempt(worker.store, (progress) => (reported.progress = progress));

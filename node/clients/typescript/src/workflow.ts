@@ -14,7 +14,7 @@ export interface Steps {
   /** Ids of the steps that run even if the steps before them fail. */
   readonly always: readonly string[];
   /** Ids of the steps that were given none. */
-  readonly generatedIds?: readonly string[];
+  readonly generatedIds: readonly string[];
 }
 
 /**
@@ -59,7 +59,7 @@ function parallel(parts: readonly Steps[]): Steps {
   return {
     effects: parts.flatMap((part) => part.effects),
     always: parts.flatMap((part) => part.always),
-    generatedIds: parts.flatMap((part) => part.generatedIds ?? []),
+    generatedIds: parts.flatMap((part) => part.generatedIds),
   };
 }
 

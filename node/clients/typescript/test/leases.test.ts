@@ -15,6 +15,7 @@ interface Scenario {
   renew?: (now: number) => number;
   /** Returns the ids of the ended leases. */
   check?: (now: number) => string[];
+  isPaused?: boolean;
   progressUntil?: number;
   timeoutMs?: number;
   claimedMs?: number;
@@ -32,17 +33,18 @@ async function simulate(t: TestContext, scenario: Scenario): Promise<Record<stri
   const settings = resolveSettings({});
   const transport = new Transport(settings, 1, { warn: () => record("warning"), error: () => undefined });
   const respond = ({ path, body }: Request) => {
-    if (path === "/tasks:check") return (record("check"), { ended: check(now) });
-    record(JSON.stringify(body).includes("progress") ? "progress" : "renewal");
+    if (path === "/tasks:check")
+      return (record("check"), { ended: check(now), paused: scenario.isPaused ? ["a"] : [] });
+    record(/"progress":"[^"]/.test(JSON.stringify(body)) ? "progress" : "renewal");
     return { results: [{ extended: { lease_ms: renew(now) } }] };
   };
   t.mock.method(transport, "send", (request: Request) => Promise.resolve(request).then(respond));
-  const data = { settings, incarnation: transport.incarnation, name: "", leaseMs: 30_000, blockedMaxMs: Infinity };
+  const data = { settings, incarnation: transport.incarnation, name: "", leaseMs: 30_000, maxBlockedMs: Infinity };
   const handover = newHandover(1);
   const report = (report: Report) => record(report.type === "log" ? String(report.fields?.error.name) : report.type);
   const leases = new Leases(transport, data, report, () => record("release"));
   monitor(transport, leases);
-  const task = { id: "a", queue: "q", run_ms_max: timeoutMs };
+  const task = { id: "a", queue: "q", timeout_ms: timeoutMs };
   leases.hold([{ task, lease_token: "1", lease_ms: claimedMs }], 0, handover, now);
   if (!scenario.isWaiting) take(handover, 0);
   while ((now += 100) <= 35_000) {
@@ -59,7 +61,7 @@ const reject = (reason: string) => () => {
 };
 
 test("a lease is renewed after each third, and failed checks are ignored", async (t) => {
-  const times = await simulate(t, { check: reject("PATH_NOT_FOUND") });
+  const times = await simulate(t, { check: reject("UNREACHABLE") });
   assert.deepEqual(times, { renewal: [10, 20, 30], check: seconds(2, 35) });
 });
 
@@ -92,3 +94,9 @@ test("a task that times out while it waits for a slot is released", async (t) =>
   const { release, timeout } = await simulate(t, { timeoutMs: 500, claimedMs: 500, isWaiting: true });
   assert.deepEqual([release, timeout], [[0], undefined]);
 });
+
+for (const isWaiting of [true, false]) {
+  test(`a pause ${isWaiting ? "releases a waiting task at the first check" : "spares a running task"}`, async (t) => {
+    assert.deepEqual((await simulate(t, { isPaused: true, isWaiting })).release, isWaiting ? [1] : undefined);
+  });
+}

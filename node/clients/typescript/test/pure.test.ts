@@ -1,12 +1,15 @@
 // The parts that need no store.
 
 import assert from "node:assert/strict";
-import { devNull } from "node:os";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { devNull, tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { Store, Worker } from "../src/index.js";
 import { decode, encode, newId } from "../src/protocol/codec.js";
 import { END, parseResponse, type Response } from "../src/transport/http1.js";
 import { resolveSettings } from "../src/transport/settings.js";
+import { TokenFile } from "../src/transport/token.js";
 import { Prefetch } from "../src/worker/prefetch.js";
 import { QueueWeights } from "../src/worker/weights.js";
 
@@ -86,6 +89,14 @@ test("invalid settings are rejected at once", () => {
   assert.throws(() => new Store({ keyFile: "tls.key" }), /must be given together/);
   assert.throws(() => new Worker(new Store(), { concurrency: 0 }), /concurrency must be 1 to/);
   assert.throws(() => new Worker().handle("q", () => 1).handle("q", () => 2), /already has a handler/);
+});
+
+test("a token file may have a byte order mark and a Windows line ending", () => {
+  using dir = mkdtempDisposableSync(join(tmpdir(), "taskstore-"));
+  const file = join(dir.path, "token");
+  writeFileSync(file, "\ufeffsecret\r\n");
+  const tokens = resolveSettings({ endpoints: "localhost" }).endpoints.map((one) => new TokenFile(file).tokenFor(one));
+  assert.deepEqual(tokens, ["secret"]);
 });
 
 test("queues are served by weight, and an idle one builds up no credit", () => {

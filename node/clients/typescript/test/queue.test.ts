@@ -3,26 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import {
-  Failure,
-  Release,
-  TestStore,
-  Worker,
-  queue,
-  runHandler,
-  type ContextMiddleware,
-  type Handler,
-  type Json,
-  type Queue,
-} from "../src/index.js";
+import { Failure, Release, TestStore, Worker, queue, runHandler } from "../src/index.js";
+import type { Json, Middleware, Queue, WorkerHandler } from "../src/index.js";
 
 test("a payload that would not reach its handler is rejected", async () => {
   const store = new TestStore();
   const at = new Date(0);
   await assert.rejects(store.create(queue("q", { schema: z.object({ at: z.date() }) }), { at }), /payload.at/);
-  await assert.rejects(store.create("q", { ids: new Set([1]) }), /payload field ids is a Set or Map/);
+  await assert.rejects(store.create("q", { ids: new Set([1]) }), /Set cannot be serialized as JSON \(field ids\)/);
   assert.deepEqual(store.created(), []);
-  await store.create(queue<{ at: Date }>("q"), { at });
   const dated = queue<Json<{ events: { at: Date }[] }>>("q");
   // @ts-expect-error The handler would get a string.
   await store.create(dated, { events: [{ at }] });
@@ -80,7 +69,7 @@ test("a test store checks limits, and never connects", async () => {
 
 test("tasks are routed by kind, inside the middleware", async () => {
   const [a, b] = [queue("q", { kind: "a" }), queue("q", { kind: "b" })];
-  const middleware: ContextMiddleware = async (_, next, { signal }) => [await next(), signal.aborted];
+  const middleware: Middleware = async (_, next, { signal }) => [await next(), signal.aborted];
   const worker = new Worker(new TestStore(), { middleware });
   worker.handle(a, () => "a", { weight: 2 });
   assert.deepEqual(await runHandler(worker, b, 1), { status: "failed", error: 'no handler for kind "b"' });
@@ -91,9 +80,16 @@ test("tasks are routed by kind, inside the middleware", async () => {
   assert.throws(() => worker.handle(b, () => 1, { weight: 3 }), /already has weight 2/);
 });
 
+test("a task of an unknown kind waits for another worker, unless failUnknownKinds is set", async () => {
+  const run = (failUnknownKinds: boolean) =>
+    runHandler(new Worker(new TestStore(), { failUnknownKinds }), "q", 1, { unhandledMs: 0 });
+  assert.deepEqual(await run(false), { status: "released", delayMs: 1_000 });
+  assert.deepEqual(await run(true), { status: "failed", error: 'no handler for kind ""' });
+});
+
 test("runHandler returns each outcome", async () => {
-  const run = (handler: Handler, signal?: AbortSignal) => runHandler(handler, "q", 1, { attempts: 3, signal });
-  const reports: Handler = ({ attempts }, { setProgress }) => (setProgress("half"), attempts);
+  const run = (handler: WorkerHandler, signal?: AbortSignal) => runHandler(handler, "q", 1, { attempts: 3, signal });
+  const reports: WorkerHandler = ({ attempts }, { setProgress }) => (setProgress("half"), attempts);
   assert.deepEqual(await run(reports), { status: "completed", result: 3, progress: "half" });
   assert.deepEqual(await run(() => new Failure("no", { retryAfterMs: 5 })), {
     status: "failed",
@@ -103,7 +99,7 @@ test("runHandler returns each outcome", async () => {
   assert.deepEqual(await run(() => new Failure("no", { discard: true })), { status: "discarded", error: "no" });
   assert.deepEqual(await run(() => new Release({ delayMs: 5 })), { status: "released", delayMs: 5 });
   assert.equal((await run(() => "x".repeat(100_000))).status, "discarded");
-  const aborts: Handler = (_, { signal }) => signal.throwIfAborted();
+  const aborts: WorkerHandler = (_, { signal }) => signal.throwIfAborted();
   assert.equal((await run(aborts, AbortSignal.abort())).status, "released");
   assert.equal((await run(aborts, AbortSignal.abort(new DOMException("", "TimeoutError")))).status, "failed");
 });

@@ -64,7 +64,7 @@ test("concurrent conflicts report their records, however large", async () => {
   const values = { small: "v", large: "v".repeat(100_000) };
   for (const [key, value] of Object.entries(values)) await store.put(key, value);
   const conflicts = Object.keys(values).map(async (key) => {
-    const { found } = await store.write([{ delete: key }], { when: [{ key, revision: 0n }] });
+    const { found } = await store.tryWrite([{ delete: key }], { when: [{ key, revision: 0n }] });
     return found[0]?.json();
   });
   assert.deepEqual(await Promise.all(conflicts), Object.values(values));
@@ -107,6 +107,14 @@ test("bad input is rejected by name, and creates nothing", async () => {
   );
   // @ts-expect-error This is BullMQ's name for the option.
   await assert.rejects(store.create(mail, { to: "ada" }, { delay: 5 }), /unknown option delay/);
+  const misspelled = { ephemral: false, waitMs: 0 };
+  await assert.rejects(store.acquire("k", misspelled), /unknown option ephemral/);
+  await assert.rejects(
+    store.lock("k", () => 1, misspelled),
+    /unknown option ephemral/,
+  );
+  const claim = { waitMs: 0, limit: 5 };
+  await assert.rejects(store.claim("q", claim), /unknown option limit/);
   await assert.rejects(store.create("q", 1, { delayMs: NaN }), /delayMs must be a finite number/);
   await assert.rejects(store.create("q", 1, { leaseMs: Infinity }), /leaseMs must be a finite number/);
   await assert.rejects(
@@ -121,14 +129,54 @@ test("bad input is rejected by name, and creates nothing", async () => {
   assert.equal((await store.stats("q")).createdTotal, 0);
 });
 
+test("a task returns its options under their own names, also in a copy and in JSON", async () => {
+  const store = newStore();
+  const options = { maxAttempts: 3, timeoutMs: 5_000, expiresMs: Date.now() + 3_600_000 };
+  await store.create("q", 1, options);
+  const [task] = await store.claim("q");
+  for (const copy of [{ ...task }, JSON.parse(JSON.stringify(task)) as unknown])
+    assert.partialDeepStrictEqual(copy, { ...options, leaseExpirations: 0 });
+});
+
+test("returned settings can be changed and passed back", async () => {
+  const store = newStore();
+  const { settings } = await store.setQueue("q", { rateLimit: 5, ratePeriodMs: 60_000 });
+  const changed = { ...settings, rateLimit: 6 };
+  assert.deepEqual((await store.setQueue("other", changed)).settings, changed);
+  const group = await store.setGroup("q", "g", { maxConcurrency: 2 });
+  assert.deepEqual(group.settings, { maxConcurrency: 2, rateLimit: null, ratePeriodMs: null });
+  assert.deepEqual((await store.setGroup("q", "other", group.settings)).settings, group.settings);
+});
+
+test("an error has the names of the call's options", async () => {
+  const store = newStore();
+  await assert.rejects(store.create("q", 1, { maxAttempts: 1001 }), /: maxAttempts must be 0 to 1000/);
+  await assert.rejects(store.createMany("q", [{ payload: 1, maxAttempts: 1001 }]), /\bmaxAttempts must be/);
+  await assert.rejects(store.write([{ create: "q", payload: 1, maxAttempts: 1001 }]), /\bmaxAttempts must be/);
+  await assert.rejects(store.claim("q", { waitMs: 100_000 }), /: waitMs must be 0 to 60000/);
+  await assert.rejects(store.setQueue("q", { ratePeriodMs: 1 }), /: rateLimit is required with ratePeriodMs/);
+});
+
+test("a batch in a full store throws a BatchError with the outcome of each task", async () => {
+  const [store, large] = [newStore({ namespace: "small" }), { payload: new Uint8Array(1 << 20) }];
+  const outcomes = async (tasks: (typeof large)[]) => {
+    const error = await store.createMany("q", tasks).catch((error: unknown) => error);
+    assert.ok(error instanceof BatchError);
+    return (error as BatchError).results.map((one) => (one instanceof StoreError ? one.reason : "created"));
+  };
+  assert.deepEqual(await outcomes([large, large]), ["QUEUE_FULL", "QUEUE_FULL"]);
+  // Only the last request has the small task.
+  const mixed = await outcomes([...Array<typeof large>(6).fill(large), { payload: new Uint8Array(1) }]);
+  assert.deepEqual(mixed, [...Array<string>(6).fill("QUEUE_FULL"), "created"]);
+});
+
 test("ids, labels and keys stay text in a request", async () => {
   const store = newStore();
   const [id, label] = ["a/b?c=d#e:run %41 é", "k=v&view=FULL"];
   await store.create("q", 1, { id, labels: [label] });
   await store.create("q", 2);
   assert.equal((await store.get("q", id)).id, id);
-  const listed = [];
-  for await (const task of store.tasks("q", { labels: [label] })) listed.push(task.id);
+  const listed = await Array.fromAsync(store.tasks("q", { labels: [label] }), (task) => task.id);
   assert.deepEqual(listed, [id]);
   await store.releaseLease(await store.acquire(id));
   await assert.rejects(store.get("q", "a HTTP/1.1\r\nx: y"), { reason: "INVALID_FIELD" });
@@ -185,7 +233,7 @@ test("conflicts carry the current record", async () => {
 
 test("a lock fences writes, and is released when its work throws", async () => {
   const store = newStore();
-  const options = { leaseMs: 100 * LEASE_MS, drop: false, holder: "first" };
+  const options = { leaseMs: 100 * LEASE_MS, ephemeral: false, holder: "first" };
   const work = store.lock(
     "k",
     async (lock) => {

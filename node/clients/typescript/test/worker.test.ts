@@ -70,11 +70,11 @@ test("a hung process gives up its tasks after maxBlockedMs", async (t) => {
 test("if the thread dies, handlers are aborted and the worker fails", async () => {
   const store = newStore();
   await store.create("q", 1);
-  const thread = once(process, "worker") as Promise<[Thread]>;
+  const thread = new Promise<Thread>((resolve) => process.once("worker", resolve));
   let aborted: AbortSignal | undefined;
   const worker = new Worker(store).handle("q", async (_, { signal }) => {
     aborted = signal;
-    await Promise.all([once(signal, "abort"), (await thread)[0].terminate()]);
+    await Promise.all([once(signal, "abort"), (await thread).terminate()]);
   });
   await assert.rejects(worker.serve(), /thread died/);
   assert.ok(aborted?.aborted);
@@ -166,7 +166,7 @@ test("a handler can return what the store's calls return", async (t) => {
   );
   assert.deepEqual(await store.result("q", id, timeout()), [
     { id: "b", revision: String((await store.get("next", "b")).revision), existed: false },
-    String((await store.record("k"))?.revision),
+    Number((await store.record("k"))?.revision),
   ]);
 });
 
@@ -179,7 +179,7 @@ test("every failure is logged once, with its causes", async (t) => {
     .handle(queue("q", { kind: "failure" }), () => new Failure("outer", { discard: true, cause: inner }))
     .handle(queue("q", { kind: "aggregate" }), () => Promise.any([Promise.reject(inner)]))
     .handle(queue("q", { kind: "large" }), () => "x".repeat(100_000))
-    .handle(queue("q", { kind: "slow" }), (_, { signal }) => once(process, "never", { signal }));
+    .handle(queue("q", { kind: "slow" }), (_, { signal }) => once(new EventTarget(), "never", { signal }));
   const expected = Object.entries({
     failure: /outer.*Error: inner/s,
     aggregate: /AggregateError.*Error: inner/s,
@@ -188,7 +188,7 @@ test("every failure is logged once, with its causes", async (t) => {
   });
   start(t, worker);
   for (const [kind, pattern] of expected) {
-    await store.create("q", 1, { id: kind, kind, maxAttempts: 1, timeoutMs: kind === "slow" ? 1_500 : 0 });
+    await store.create("q", 1, { id: kind, kind, maxAttempts: 1, timeoutMs: kind === "slow" ? 1_500 : undefined });
     await assert.rejects(store.result("q", kind, timeout()), pattern);
   }
   await worker.stop();

@@ -177,7 +177,7 @@ impl Replication {
                     matched: matched.map_or(0, |it| it.index),
                     // A follower responds to a heartbeat before it applies what that commits.
                     applied: heard.get(&id).and_then(|it| {
-                        Some((it.progress?.applied_index, it.at.checked_sub(heartbeat)?))
+                        Some((it.progress.applied_index, it.at.checked_sub(heartbeat)?))
                     }),
                     is_stalled: heard.get(&id).is_some_and(|it| it.disk().is_stalled()),
                     transfers: self.peers.lagging().transfers(id),

@@ -50,8 +50,6 @@ impl GapFinder {
 }
 
 fn report(shipped: &mut LogShipped, gaps: Gaps) {
-    let newest = gaps.spans_ms.last().cloned().unwrap_or_default();
-    (shipped.gap_from_ms, shipped.gap_to_ms) = (newest.start, newest.end);
     shipped.gaps = Vec::from_iter(gaps.spans_ms.into_iter().map(|span| LogGap {
         from_ms: span.start,
         to_ms: span.end,

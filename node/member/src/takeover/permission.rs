@@ -16,7 +16,7 @@ use backup::error::Error;
 use backup::layout::Archive;
 use backup::standby::markers;
 use state::commands::Command;
-use state::model::{Encoded, Feature};
+use state::model::Encoded;
 
 /// A withdrawal goes ahead without the bucket, because it is the way to end the wait for a bucket that is lost. This
 /// is less than the operator's timeout for the call.
@@ -39,12 +39,6 @@ impl Member {
         wanted: Option<BackupDestination>,
     ) -> Result<(), TakeoverError> {
         running.require_leader()?;
-        let level = running.state.read(|state| state.feature_level());
-        if !level.has(Feature::Takeover) {
-            let needed = Feature::Takeover.level();
-            let reason = format!("takeover requires feature level {needed}");
-            return Err(AdminError::Rejected(reason).into());
-        }
         let (current, last) = (running.takeover_destination(), running.last_record());
         let url = |it: &Option<BackupDestination>| it.as_ref().map(|it| it.url.clone());
         let is_new_url = url(&current) != url(&wanted);

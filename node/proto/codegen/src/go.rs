@@ -1,7 +1,7 @@
 //! Generates the Go client's types and constants, already formatted for gofmt.
 //!
 //! The internal package `v1` has the JSON form of every message. The messages in [`PUBLIC`] also get a documented type
-//! with Go's own times and durations, and its conversions.
+//! with Go's own times and durations, and its conversions. Those in [`UPDATES`] also get a type with optional fields.
 
 use heck::ToUpperCamelCase;
 use protox::prost_reflect::{
@@ -24,11 +24,11 @@ const PUBLIC: [(&str, &str, &str); 15] = [
     ("Task", "TaskInfo", "is a task as the store has it. Payload and result are not decoded."),
     ("TaskError", "FailedAttempt", "is the error of a failed attempt."),
     ("Queue", "QueueInfo", "is a queue with its settings and task counts."),
-    ("QueueRules", "QueueConfig", "has a queue's settings. 0 selects the default, which is unlimited unless stated otherwise."),
+    ("QueueSettings", "QueueConfig", "has a queue's settings. 0 stands for the default, which is unlimited unless stated otherwise."),
     ("QueueStatsResponse", "QueueStats", "are a queue's task counts by state, and its totals."),
     ("ListedQueue", "ListedQueue", "is a queue in a listing."),
     ("Group", "GroupInfo", "is a group with its own settings and task counts."),
-    ("GroupLimits", "GroupConfig", "has the limits of one group. 0 selects the queue's setting."),
+    ("GroupSettings", "GroupConfig", "has the limits of one group. 0 stands for the queue's setting."),
     ("ListedWorkflow", "ListedWorkflow", "is a workflow in a listing."),
     ("StepCount", "StepCount", "is the number of a workflow's steps in one state."),
     ("Schedule", "Schedule", "is a schedule and the task that each tick creates."),
@@ -44,66 +44,49 @@ const ENUMS: [(&str, &str, &str); 3] = [
         "is a workflow's status.",
     ),
 ];
-/// The public messages that clients send.
-const SENT: [&str; 3] = ["GroupLimits", "NewTask", "QueueRules"];
+/// The public message that clients send.
+const SENT: &str = "NewTask";
+/// The messages that clients change with a merge patch, the Go name of the patch, and what a reset restores.
+const UPDATES: [(&str, &str, &str); 2] = [
+    ("QueueSettings", "QueueUpdate", "their defaults"),
+    ("GroupSettings", "GroupUpdate", "those of the queue"),
+];
+/// A pointer, because its 0 is a value like any other, which must override a queue's default options.
+const PRIORITY: &str = "taskstore.v1.NewTask.priority";
 const NOT_PUBLIC: [&str; 2] = [
     "taskstore.v1.NewTask.payload",
     "taskstore.v1.ListedQueue.recent",
 ];
 /// Fields that handwritten code fills or reads: the message, the declaration and its comment.
 #[rustfmt::skip]
-const ADDED: [(&str, &str, &str); 2] = [
-    ("NewTask", "Delay time.Duration", "Delay from now. An alternative to NotBefore."),
+const ADDED: [(&str, &str, &str); 1] = [
     ("Schedule", "RawPayload []byte", "Payload of the task that each tick creates."),
 ];
-/// The names that earlier releases gave to fields, where they are not the standard ones.
-const EARLIER_NAMES: [(&str, &str); 11] = [
-    ("abandoned_total", "AbandonedTotal"),
-    ("abandonments", "Abandonments"),
-    ("crashes_max", "MaxCrashes"),
-    ("drop", "Drop"),
-    ("group_running_max", "GroupConcurrency"),
-    ("limits", "Limits"),
-    ("retry_ms_first", "InitialBackoff"),
-    ("retry_ms_max", "MaxBackoff"),
-    ("rules", "Settings"),
-    ("running_max", "Concurrency"),
-    ("start_by_ms", "StartBy"),
-];
-/// Programs compare these types with `==` and pass them back, so they cannot have two fields for one setting.
-const EARLIER_TYPES: [(&str, &str); 2] = [
-    ("GroupLimits", "GroupLimits"),
-    ("QueueRules", "QueueSettings"),
-];
-
-#[derive(Clone, Copy)]
-enum Naming<'a> {
-    /// The standard names, each followed by its deprecated one.
-    Standard,
-    /// Only the earlier names, in a type that is deprecated as a whole.
-    Earlier { successor: &'a str },
-}
 
 /// Returns the package `v1`: the field limits, the public names for error messages, and the JSON form of each message.
 pub fn wire(pool: &DescriptorPool) -> String {
     let constant = |limit: limits::Limit| format!("const {} = {}\n", camel(&limit.name), limit.max);
     let constants: String = limits::all(pool).map(constant).collect();
     let messages: String = schema::messages(pool).map(wire_struct).collect();
-    let options = names::in_errors(pool).map(|it| (it.name().to_owned(), public_name(&it)));
-    let earlier = |it: FieldDescriptor| Some((public_name(&it), earlier_name(&it)?.to_owned()));
-    let earlier = names::in_errors(pool).filter_map(earlier);
-    let names = lookup("OptionName", "the public name of a field", options)
-        + &lookup("EarlierName", "the earlier name of an option", earlier);
-    file("package v1\n\n", &(constants + &names + &messages))
+    file(
+        "package v1\n\n",
+        &(constants + &option_names(pool) + &messages),
+    )
 }
 
-/// Returns a function that translates words.
-fn lookup(name: &str, doc: &str, words: impl Iterator<Item = (String, String)>) -> String {
-    let case = |(from, to)| format!("\tcase {from:?}:\n\t\treturn {to:?}\n");
-    let cases: String = words.map(case).collect();
+/// Returns the function that translates the field names in an error message.
+fn option_names(pool: &DescriptorPool) -> String {
+    let case = |it: FieldDescriptor| {
+        format!(
+            "\tcase {:?}:\n\t\treturn {:?}\n",
+            it.name(),
+            public_name(&it)
+        )
+    };
+    let cases: String = names::in_errors(pool).map(case).collect();
     format!(
-        "\n// {name} returns {doc}, and any other word as it is.
-func {name}(word string) string {{\n\tswitch word {{\n{cases}\t}}\n\treturn word\n}}\n"
+        "\n// OptionName returns the public name of a field, and any other word as it is.
+func OptionName(word string) string {{\n\tswitch word {{\n{cases}\t}}\n\treturn word\n}}\n"
     )
 }
 
@@ -115,15 +98,20 @@ pub fn types(pool: &DescriptorPool) -> String {
         code += &enumeration(&found.expect("the enum exists"), name, doc);
     }
     for (proto, name, doc) in PUBLIC {
-        let found = pool.get_message_by_name(&format!("{}.{proto}", schema::PACKAGE));
-        let message = found.expect("the message exists");
-        code += &public_struct(&message, name, doc, Naming::Standard);
-        if let Some(earlier) = earlier_type(&message) {
-            code += &public_struct(&message, earlier, doc, Naming::Earlier { successor: name });
-        }
+        code += &public_struct(&message(pool, proto), name, doc);
     }
-    let head = "package taskstore\n\nimport (\n\t\"cmp\"\n\t\"time\"\n\n\tv1 \"taskstore.dev/go/internal/v1\"\n)\n";
+    code += &setting_names(&message(pool, "QueueSettings"));
+    for (proto, name, restored) in UPDATES {
+        code += &update_struct(&message(pool, proto), name, restored);
+    }
+    let head =
+        "package taskstore\n\nimport (\n\t\"time\"\n\n\tv1 \"taskstore.dev/go/internal/v1\"\n)\n";
     file(head, &code)
+}
+
+fn message(pool: &DescriptorPool, name: &str) -> MessageDescriptor {
+    let found = pool.get_message_by_name(&format!("{}.{name}", schema::PACKAGE));
+    found.expect("the message exists")
 }
 
 /// Go's tools recognize a generated file by this exact form of its first line.
@@ -190,69 +178,85 @@ fn enumeration(proto: &EnumDescriptor, name: &str, doc: &str) -> String {
     code
 }
 
-fn public_struct(message: &MessageDescriptor, name: &str, doc: &str, naming: Naming) -> String {
+fn public_struct(message: &MessageDescriptor, name: &str, doc: &str) -> String {
     let proto = message.name();
     let (mut declared, mut read, mut written) = (Vec::new(), String::new(), String::new());
     let is_public = |field: &FieldDescriptor| !NOT_PUBLIC.contains(&field.full_name());
     for field in message.fields().filter(is_public) {
-        let wire = camel(field.name());
+        let (own, wire) = (public_name(&field), camel(field.name()));
         let (go_type, value) = public_field(&field, &format!("w.{wire}"));
-        let mut given = Vec::new();
-        for (own, doc) in struct_fields(&field, naming) {
-            declared.push(format!("{doc}\t{own} {go_type}\n"));
-            read += &format!("\tm.{own} = {value}\n");
-            given.push(format!("m.{own}"));
-        }
-        let given = match given.as_slice() {
-            [only] => only.clone(),
-            _ => format!("cmp.Or({})", given.join(", ")),
-        };
+        declared.push(format!("{}\t{own} {go_type}\n", field_doc(&field)));
+        read += &format!("\tm.{own} = {value}\n");
         written += &match go_type.strip_prefix("time.") {
-            Some(cast) => format!("\tw.{wire} = v1.{cast}({given})\n"),
-            None => format!("\tw.{wire} = {given}\n"),
+            Some(cast) => format!("\tw.{wire} = v1.{cast}(m.{own})\n"),
+            None if field.full_name() == PRIORITY => format!("\tw.{wire} = orZero(m.{own})\n"),
+            None => format!("\tw.{wire} = m.{own}\n"),
         };
     }
     for (_, declaration, doc) in ADDED.iter().filter(|(to, ..)| *to == proto) {
         declared.push(format!("{}\t{declaration}\n", lines("\t", doc)));
     }
-    let (mut doc, declared) = (lines("", &format!("{name} {doc}")), declared.join("\n"));
-    if let Naming::Earlier { successor } = naming {
-        doc += &format!("//\n// Deprecated: Use [{successor}].\n");
-    }
+    let (doc, declared) = (lines("", &format!("{name} {doc}")), declared.join("\n"));
     let mut code = format!(
         "\n{doc}type {name} struct {{\n{declared}}}\n
 func read{name}(w *v1.{proto}) (m {name}) {{\n\tif w == nil {{\n\t\treturn m\n\t}}\n{read}\treturn m\n}}\n"
     );
-    if SENT.contains(&proto) {
+    if proto == SENT {
         code += &format!("\nfunc (m *{name}) wire() (w v1.{proto}) {{\n{written}\treturn w\n}}\n");
     }
     code
 }
 
-/// Returns the name and comment of each struct field for a field of a message.
-fn struct_fields(field: &FieldDescriptor, naming: Naming) -> Vec<(String, String)> {
-    let (standard, doc) = (public_name(field), field_doc(field));
-    let deprecated = |successor: &str| format!("\t// Deprecated: Use {successor}.\n");
-    let holds_settings = field.kind().as_message().and_then(earlier_type).is_some();
-    match (earlier_name(field).map(str::to_owned), naming) {
-        (None, _) => vec![(standard, doc)],
-        (Some(earlier), Naming::Earlier { .. }) => vec![(earlier, doc)],
-        (Some(earlier), _) if holds_settings => vec![(earlier, deprecated("the method Config"))],
-        _ if earlier_type(field.parent_message()).is_some() => vec![(standard, doc)],
-        (Some(earlier), _) => vec![(standard.clone(), doc), (earlier, deprecated(&standard))],
+/// Returns a constant for each queue setting. A group's limits have the same names.
+fn setting_names(settings: &MessageDescriptor) -> String {
+    let names = settings.fields().map(|field| public_name(&field));
+    let constant = |(name, field): (String, FieldDescriptor)| {
+        format!("\tSetting{name} Setting = {:?}\n", field.name())
+    };
+    let rows = aligned(names.collect()).into_iter().zip(settings.fields());
+    let constants: String = rows.map(constant).collect();
+    format!(
+        "\n// Setting names a setting that a [QueueUpdate] or [GroupUpdate] resets.
+type Setting string\n\nconst (\n{constants})\n"
+    )
+}
+
+fn update_struct(message: &MessageDescriptor, name: &str, restored: &str) -> String {
+    let config = named(&PUBLIC, message.name());
+    let (mut declared, mut copied, mut written) = (String::new(), String::new(), String::new());
+    for field in message.fields() {
+        let (own, go_type) = (public_name(&field), scalar(&field));
+        declared += &format!("{}\t{own} *{go_type}\n\n", field_doc(&field));
+        copied += &format!("\tu.{own} = unlessZero(m.{own})\n");
+        let value = match go_type.strip_prefix("time.") {
+            Some(cast) => format!("(*v1.{cast})(u.{own})"),
+            None => format!("u.{own}"),
+        };
+        written += &format!("\tp.set(Setting{own}, {value})\n");
     }
+    format!(
+        "\n// {name} changes the settings that are not nil, and keeps the others. The store rejects a 0, which
+// would lift a limit: use Reset for that.
+type {name} struct {{\n{declared}\t// Settings to restore to {restored}. Resetting a rate limit also resets its period.
+\tReset []Setting\n}}\n
+// AsUpdate returns an update with the settings that are not zero, for example to copy them.
+func (m {config}) AsUpdate() (u {name}) {{\n{copied}\treturn u\n}}\n
+func (u *{name}) wire() (patch, error) {{\n\tp := patch{{}}\n{written}\treturn p, p.reset(u.Reset)\n}}\n"
+    )
+}
+
+/// Returns the Go name of a message or enum.
+fn named(table: &[(&str, &'static str, &str)], proto: &str) -> &'static str {
+    let row = table.iter().find(|(name, ..)| *name == proto);
+    row.unwrap_or_else(|| panic!("{proto} has no public Go type"))
+        .1
 }
 
 /// Returns a field's public type, and the expression that converts `wire` to it.
 fn public_field(field: &FieldDescriptor, wire: &str) -> (String, String) {
-    let named = |table: &[(&str, &'static str, &str)], proto: &str| {
-        let row = table.iter().find(|(name, ..)| *name == proto);
-        row.unwrap_or_else(|| panic!("{proto} has no public Go type"))
-            .1
-    };
     let (item, value) = match field.kind() {
         Kind::Message(inner) => {
-            let name = earlier_type(&inner).unwrap_or_else(|| named(&PUBLIC, inner.name()));
+            let name = named(&PUBLIC, inner.name());
             match field.is_list() {
                 true => (name, format!("readAll({wire}, read{name})")),
                 false => (name, format!("read{name}({wire})")),
@@ -266,6 +270,9 @@ fn public_field(field: &FieldDescriptor, wire: &str) -> (String, String) {
             name if field.supports_presence() => {
                 return (format!("*{name}"), format!("(*{name})({wire})"));
             }
+            name if field.full_name() == PRIORITY => {
+                return (format!("*{name}"), format!("new({wire})"));
+            }
             name if name.starts_with("time.") => (name, format!("{name}({wire})")),
             name => (name, wire.to_owned()),
         },
@@ -274,19 +281,9 @@ fn public_field(field: &FieldDescriptor, wire: &str) -> (String, String) {
     (format!("{list}{item}"), value)
 }
 
-pub fn earlier_name(field: &FieldDescriptor) -> Option<&'static str> {
-    let row = EARLIER_NAMES.iter().find(|(api, _)| *api == field.name());
-    row.map(|(_, name)| *name)
-}
-
-fn earlier_type(message: &MessageDescriptor) -> Option<&'static str> {
-    let row = EARLIER_TYPES.iter().find(|(api, _)| *api == message.name());
-    row.map(|(_, name)| *name)
-}
-
 /// A name loses its `ms`, and a timestamp of one word gains `At`.
 fn public_name(field: &FieldDescriptor) -> String {
-    let plain = names::without_unit(&names::standard(field));
+    let plain = names::without_unit(field.name());
     match plain.as_str() {
         "payload" | "result" => format!("Raw{}", camel(&plain)),
         _ if is_timestamp(field) && !plain.contains('_') => camel(&plain) + "At",

@@ -5,7 +5,6 @@
 
 mod go;
 mod limits;
-mod manual;
 mod names;
 mod python;
 mod rust;
@@ -60,7 +59,6 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
             "../clients/typescript/src/protocol/v1.ts",
             ts(typescript::code(&pool)),
         ),
-        ("../../docs/settings.md", manual::page(&pool).into()),
     ];
     Ok(files.map(|(path, bytes)| (root.join(path), bytes)).into())
 }

@@ -1,7 +1,9 @@
 //! Turns the `(limit)` option of a field into a constant, a check, JSON Schema keywords and a sentence for its docs.
 
 use heck::{ToShoutySnakeCase, ToSnakeCase, ToUpperCamelCase};
-use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
+use protox::prost_reflect::{
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor,
+};
 
 use crate::schema::{self, is_in_oneof};
 
@@ -34,15 +36,27 @@ pub struct Limit {
     pub name: String,
 }
 
-/// Returns the limits of a field. Panics if the option has a part that would not be enforced.
-fn limits(field: &FieldDescriptor) -> Vec<Limit> {
+fn option(field: &FieldDescriptor) -> DynamicMessage {
     let pool = field.parent_pool();
     let extension = pool.get_extension_by_name("taskstore.v1.limit");
     let options = field.options();
     let option = options.get_extension(&extension.expect("declared in tasks.proto"));
-    let mut option = option.as_message().expect("a FieldLimit").clone();
+    option.as_message().expect("a FieldLimit").clone()
+}
+
+/// Whether the field must be omitted rather than empty, 0 or null.
+pub fn rejects_empty(field: &FieldDescriptor) -> bool {
+    option(field).has_field_by_name("omit_if_empty")
+}
+
+/// Returns the limits of a field. Panics if the option has a part that would not be enforced.
+fn limits(field: &FieldDescriptor) -> Vec<Limit> {
+    let mut option = option(field);
     let mut take = |name| option.take_field_by_name(name);
     let (kind, is_list) = (field.kind(), field.is_list());
+    if is_list || field.supports_presence() {
+        take("omit_if_empty");
+    }
     let mut checks = Vec::new();
     if is_list && let Some(max) = take("max_items") {
         let check = take("non_empty").map_or(Check::Items, |_| Check::NonEmptyItems);
@@ -66,14 +80,14 @@ fn limits(field: &FieldDescriptor) -> Vec<Limit> {
         panic!("{full_name}: (limit).{} does not apply", unused.name());
     }
     let message = field.parent_message().name().replace("Request", "");
-    let stem = format!("{message}_{}", field.name().trim_end_matches("_max"));
+    let stem = format!("{message}_{}", field.name());
     let limit = |(check, max): (Check, Option<u64>)| {
         let max = max.unwrap_or_else(|| panic!("{full_name}: (limit) needs a maximum"));
         let name = match check {
             Check::Size | Check::Text => format!("{stem}_bytes_max"),
             _ => format!("{stem}_max"),
         };
-        let name = name.to_shouty_snake_case();
+        let name = name.replace("_max_", "_").to_shouty_snake_case();
         Limit { check, max, name }
     };
     checks.into_iter().map(limit).collect()
@@ -165,8 +179,12 @@ pub fn checks(pool: &DescriptorPool) -> String {
 fn statements(message: &MessageDescriptor) -> String {
     let lines = message.fields().flat_map(|field| {
         let nested = check_nested(&field);
+        // Protobuf cannot tell an empty list from an absent one, so only the JSON reader checks lists.
+        let not_empty = (rejects_empty(&field) && !field.is_list())
+            .then(|| format!("at.not_empty({0:?}, self.{0}.as_ref())?;", field.name()));
         let limits = limits(&field).into_iter();
-        limits.map(move |limit| check(&field, &limit)).chain(nested)
+        let limits = limits.map(move |limit| check(&field, &limit));
+        not_empty.into_iter().chain(limits).chain(nested)
     });
     lines.map(|line| format!("        {line}\n")).collect()
 }
@@ -183,6 +201,7 @@ fn check(field: &FieldDescriptor, limit: &Limit) -> String {
         Check::Text if field.is_list() => {
             format!("for text in &{value} {{ at.text({name:?}, text, {max})?; }}")
         }
+        Check::Text if field.supports_presence() => format!("at.text({name:?}, {value}, {max})?;"),
         Check::Text => format!("at.text({name:?}, &{value}, {max})?;"),
         Check::Items => format!("at.at_most_items({name:?}, {value}.len(), {max})?;"),
         Check::NonEmptyItems => format!("at.items({name:?}, {value}.len(), {max})?;"),
@@ -266,6 +285,7 @@ mod tests {
             "string a = 1 [(limit).no_control_chars = true]",
             "repeated bytes a = 1 [(limit).max_bytes = 9]",
             "repeated string a = 1 [(limit).non_empty = true]",
+            "string a = 1 [(limit).omit_if_empty = true]",
         ] {
             let panic = catch_unwind(|| describe_declaration(field)).expect_err(field);
             let message = panic.downcast::<String>().unwrap();

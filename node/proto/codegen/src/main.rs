@@ -2,7 +2,10 @@
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (path, content) in protogen::files()? {
-        std::fs::write(path, content)?;
+        // A new modification time would rebuild every crate.
+        if std::fs::read(&path).ok().as_ref() != Some(&content) {
+            std::fs::write(path, content)?;
+        }
     }
     Ok(())
 }

@@ -2,10 +2,6 @@
 //!
 //! A field in milliseconds drops the `ms` from its name. It becomes a `datetime` if its comment starts with
 //! `TIMESTAMP`, and a duration in seconds otherwise.
-//!
-//! Objects keep the value of a renamed field under its earlier name, on which pickles and `asdict` depend.
-
-use std::collections::BTreeMap;
 
 use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
@@ -17,76 +13,52 @@ const WIDTH: usize = 96;
 /// `NewTask` fields that the client sets itself.
 const SET_BY_CLIENT: [&str; 3] = ["payload", "traceparent", "tracestate"];
 /// `NewTask` fields that a schedule cannot set.
-const NOT_IN_SCHEDULES: [&str; 7] = [
+const NOT_IN_SCHEDULES: [&str; 8] = [
     "cleanup",
+    "delay_ms",
     "id",
     "needs_success",
     "not_before_ms",
     "parent",
-    "start_by_ms",
+    "expires_ms",
     "waits_with",
 ];
-/// `not_before_ms` is two options, which had one earlier name.
-const START: &str = r#"    delay: Seconds
-    """How long the task waits before it can run."""
-    not_before: datetime
-    """Time until which the task is delayed. An alternative to `delay`."""
-    start: datetime | Seconds
-    """Deprecated: use `delay` or `not_before`."""
-"#;
 
 const IMPORTS: &str = "
-from __future__ import annotations
-
 from base64 import b64decode
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypedDict
+from datetime import datetime
+from typing import Any, Self, TypedDict
 
 from .wire import FailedAttempt, Seconds, decode, failed_attempts, moment
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from datetime import datetime
-
-    from typing_extensions import Self
-
-    from .names import DEPRECATED, Deprecated
 ";
 
 /// Returns the field limits, and the protocol field behind each duration and timestamp option.
 pub fn constants(pool: &DescriptorPool) -> String {
     let (mut durations, mut timestamps) = (String::new(), String::new());
-    for field in [fields(pool, "NewTask"), fields(pool, "QueueRules")].concat() {
-        let entry = format!("    {:?}: {:?},\n", stored_option(&field), field.name());
+    for field in [fields(pool, "NewTask"), fields(pool, "QueueSettings")].concat() {
+        let line = entry(&plain_name(&field), field.name());
         if is_timestamp(&field) {
-            timestamps += &entry;
+            timestamps += &line;
         } else if plain_name(&field) != field.name() {
-            durations += &entry;
+            durations += &line;
         }
     }
-    let mut earlier =
-        BTreeMap::from(["delay", "not_before"].map(|name| (name.into(), "start".into())));
-    let messages = ["NewTask", "QueueRules", "Task", "QueueStatsResponse"];
-    for field in messages.map(|message| fields(pool, message)).concat() {
-        earlier.extend(earlier_name(&field).map(|name| (standard_name(&field), name)));
-    }
-    let in_errors =
-        names::in_errors(pool).map(|field| (field.name().into(), standard_name(&field)));
-    let in_errors = entries(in_errors.filter(|(field, name)| field != name));
-    let earlier = entries(earlier.into_iter());
+    let in_errors = names::in_errors(pool).filter(|field| plain_name(field) != field.name());
+    let in_errors: String = in_errors
+        .map(|field| entry(field.name(), &plain_name(&field)))
+        .collect();
     let limits = limits::all(pool).map(|limit| format!("{} = {}\n", limit.name, limit.max));
     format!(
         r#"
 {}
-LENGTHS = {{
+DURATIONS = {{
 {durations}}}
 """Maps each duration option to its protocol field, which is in milliseconds."""
-STARTS = {{
+TIMESTAMPS = {{
 {timestamps}}}
 """Maps each option that takes a time or a delay to its protocol field, which is Unix time in milliseconds."""
-EARLIER_NAMES = {{
-{earlier}}}
-"""Maps options and attributes to their earlier names, which `LENGTHS` and `STARTS` use."""
 OPTION_NAMES = {{
 {in_errors}}}
 """Maps protocol fields to the options that set them, where the names differ."""
@@ -95,9 +67,8 @@ OPTION_NAMES = {{
     )
 }
 
-fn entries(pairs: impl Iterator<Item = (String, String)>) -> String {
-    let entry = |(key, value)| format!("    {key:?}: {value:?},\n");
-    pairs.map(entry).collect()
+fn entry(key: &str, value: &str) -> String {
+    format!("    {key:?}: {value:?},\n")
 }
 
 pub fn types(pool: &DescriptorPool) -> String {
@@ -106,12 +77,6 @@ pub fn types(pool: &DescriptorPool) -> String {
     let is_task_only = |field: &FieldDescriptor| NOT_IN_SCHEDULES.contains(&field.name());
     let (task_only, shared): (Vec<_>, Vec<_>) = options.into_iter().partition(is_task_only);
     let stats = fields(pool, "QueueStatsResponse");
-    let renamed_stats = stats.iter().filter(|field| names::is_renamed(field));
-    let added_stat = |field| attribute(&standard_name(field), &json_type(field).0, field);
-    let stat = |field: &FieldDescriptor| match names::is_renamed(field) {
-        true => deprecated(field.name(), &json_type(field).0, field),
-        false => attribute(field.name(), &json_type(field).0, field),
-    };
     [
         IMPORTS.to_owned(),
         class(
@@ -125,22 +90,17 @@ pub fn types(pool: &DescriptorPool) -> String {
             task_only.iter().map(option).collect(),
         ),
         class(
-            "class QueueRules(TypedDict, total=False)",
-            "Queue settings. 0 selects the default.",
-            fields(pool, "QueueRules").iter().map(option).collect(),
+            "class QueueSettings(TypedDict, total=False)",
+            "Queue settings. None selects the default.",
+            fields(pool, "QueueSettings").iter().map(setting).collect(),
         ),
         class(
-            "class GroupLimits(TypedDict, total=False)",
-            "The limits of one group. 0 selects the queue's setting.",
-            fields(pool, "GroupLimits").iter().map(option).collect(),
+            "class GroupSettings(TypedDict, total=False)",
+            "The settings of one group. None selects the queue's setting.",
+            fields(pool, "GroupSettings").iter().map(setting).collect(),
         ),
         class(
-            "class _AddedStats(TypedDict, total=False)",
-            "Keys that are always returned, but that a literal may omit.",
-            renamed_stats.map(added_stat).collect(),
-        ),
-        class(
-            "class QueueStats(_AddedStats)",
+            "class QueueStats(TypedDict)",
             "A queue's task counts by state, and its totals since it was created.",
             stats.iter().map(stat).collect(),
         ),
@@ -172,17 +132,12 @@ fn dataclass(pool: &DescriptorPool, message: &str, frozen: &str) -> String {
     )
 }
 
-/// Type checkers see both names of a renamed field. At run time, `with_standard_names` adds the standard one.
 fn dataclass_attribute(field: &FieldDescriptor) -> String {
-    let declared = dataclass_field(field).0;
-    let standard = attribute(&standard_name(field), &declared, field);
-    let Some(earlier) = earlier_name(field) else {
-        return standard;
-    };
-    let (hint, _) = declared.split_once(" = ").expect("a field has a default");
-    let both = standard + &deprecated(&earlier, &format!("Deprecated[{hint}] = DEPRECATED"), field);
-    let both: String = both.lines().map(|line| format!("    {line}\n")).collect();
-    format!("    if TYPE_CHECKING:\n{both}    else:\n        {earlier}: {declared}\n")
+    attribute(&plain_name(field), &dataclass_field(field).0, &doc(field))
+}
+
+fn stat(field: &FieldDescriptor) -> String {
+    attribute(field.name(), &json_type(field).0, &doc(field))
 }
 
 /// Returns the type hint and default of a field's JSON value.
@@ -228,29 +183,29 @@ fn dataclass_field(field: &FieldDescriptor) -> (String, String) {
     (declared.to_owned(), read)
 }
 
-/// Returns the keyword argument for a field, followed by its earlier one.
+/// Returns the keyword argument for a task option. The client rejects a 0 that would select the default.
 fn option(field: &FieldDescriptor) -> String {
-    let hint = match plain_name(field) == field.name() {
-        _ if field.name() == "not_before_ms" => return START.to_owned(),
+    let doc = doc(field).replace("0 means", "unset means");
+    let doc = doc.replace(" 0, or ", " ");
+    attribute(&plain_name(field), &option_type(field), &doc)
+}
+
+/// Returns the keyword argument for a setting of a queue or group.
+fn setting(field: &FieldDescriptor) -> String {
+    let hint = match field.kind() {
+        Kind::Bool => option_type(field),
+        _ => option_type(field) + " | None",
+    };
+    attribute(&plain_name(field), &hint, &doc(field))
+}
+
+fn option_type(field: &FieldDescriptor) -> String {
+    match plain_name(field) == field.name() {
         true => json_type(field).0,
+        false if field.name() == "not_before_ms" => "datetime".to_owned(),
         false if is_timestamp(field) => "datetime | Seconds".to_owned(),
         false => "Seconds".to_owned(),
-    };
-    let earlier = earlier_name(field).map(|name| deprecated(&name, &hint, field));
-    attribute(&standard_name(field), &hint, field) + &earlier.unwrap_or_default()
-}
-
-/// Returns the name to which the client converts an option before it encodes it.
-fn stored_option(field: &FieldDescriptor) -> String {
-    plain_name(field).replace("not_before", "start")
-}
-
-fn standard_name(field: &FieldDescriptor) -> String {
-    names::without_unit(&names::standard(field))
-}
-
-pub fn earlier_name(field: &FieldDescriptor) -> Option<String> {
-    names::is_renamed(field).then(|| plain_name(field))
+    }
 }
 
 fn fields(pool: &DescriptorPool, message: &str) -> Vec<FieldDescriptor> {
@@ -266,22 +221,22 @@ fn class(head: &str, doc: &str, body: String) -> String {
     format!("{head}:\n    \"\"\"{doc}\"\"\"\n\n{body}")
 }
 
-fn attribute(name: &str, hint: &str, field: &FieldDescriptor) -> String {
-    format!("    {name}: {hint}\n{}", docstring(field))
+fn attribute(name: &str, hint: &str, doc: &str) -> String {
+    format!("    {name}: {hint}\n{}", docstring(doc))
 }
 
-fn deprecated(name: &str, hint: &str, field: &FieldDescriptor) -> String {
-    let standard = standard_name(field);
-    format!("    {name}: {hint}\n    \"\"\"Deprecated: use `{standard}`.\"\"\"\n")
-}
-
-fn docstring(field: &FieldDescriptor) -> String {
-    let mut doc = description(field);
-    if is_timestamp(field) {
-        doc = doc.replace(TIMESTAMP, "Time");
-        doc = doc.replace("0 means", "unset means");
+fn doc(field: &FieldDescriptor) -> String {
+    let doc = description(field).replace("not_before_ms", "not_before");
+    match is_timestamp(field) {
+        true => doc
+            .replace(TIMESTAMP, "Time")
+            .replace("0 means", "unset means"),
+        false => doc,
     }
-    let lines = wrap(&doc, WIDTH);
+}
+
+fn docstring(doc: &str) -> String {
+    let lines = wrap(doc, WIDTH);
     match lines.is_empty() {
         true => String::new(),
         false => format!("    \"\"\"{}\"\"\"\n", lines.join("\n    ")),

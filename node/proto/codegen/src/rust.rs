@@ -11,24 +11,6 @@ use crate::{limits, schema};
 /// Client methods that are written by hand in `client.rs`, because they generate an id first.
 const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
-/// The service methods of the first release. All others get a default body, so that older implementations compile.
-const REQUIRED: [(&str, &str); 6] = [
-    (
-        "Admin",
-        "WatchStatus Format Initialize ChangeMembership ReserveMembers TransferLeader SetFenced RaiseFeatureLevel \
-         Snapshot Backup CheckDestination ShipLog PruneBackups SetAccess",
-    ),
-    ("Calls", "Make"),
-    ("Queues", "Get Set Pause Resume Delete"),
-    ("Records", "Get List Write Changes"),
-    ("Schedules", "Get Set Delete Run List"),
-    (
-        "Tasks",
-        "Create CreateBatch Claim Extend Complete Fail Release SettleBatch Run Cancel Delete Act Get List QueueStats \
-         ListQueues ListMembers",
-    ),
-];
-
 /// Returns `taskstore_proto::v1`.
 pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
     let mut config = Config::new();
@@ -46,8 +28,6 @@ pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
         let non_empty = "#[serde(deserialize_with = \"crate::non_empty::deserialize\")]";
         config.field_attribute(format!(".taskstore.v1.AccessRule.{list}"), non_empty);
     }
-    // Earlier releases have these traits, which prost omits once a message has a list of messages.
-    config.message_attribute(".taskstore.v1.LogShipped", "#[derive(Eq, Hash)]");
     let builder = tonic_prost_build::configure()
         .bytes(".")
         .build_client(false)
@@ -61,31 +41,7 @@ pub fn stubs(pool: &DescriptorPool) -> io::Result<String> {
         .extern_path(".taskstore.v1", "crate::v1")
         .codec_path("crate::codec::BoundedCodec");
     let stubs = compile(pool, builder, Config::new())?;
-    let services = pool.services();
-    let methods = services.flat_map(|service| Vec::from_iter(service.methods()));
-    let added = methods.filter(|method| !is_required(method));
-    let stubs = added.fold(stubs, with_default_body);
     Ok(format!("pub use taskstore_proto::v1::*;\n\n{stubs}"))
-}
-
-fn is_required(method: &MethodDescriptor) -> bool {
-    REQUIRED.iter().any(|(service, methods)| {
-        *service == method.parent_service().name()
-            && methods.split(' ').any(|name| name == method.name())
-    })
-}
-
-/// tonic's own default bodies would change the types of streaming methods.
-fn with_default_body(mut stubs: String, method: MethodDescriptor) -> String {
-    let (service, method) = (method.parent_service(), method.name().to_snake_case());
-    let find = |from: usize, text: &str| from + stubs[from..].find(text).expect(text);
-    let start = find(0, &format!("pub trait {}:", service.name()));
-    let end = find(find(start, &format!("async fn {method}(")), ";");
-    let body = format!(
-        " {{\n            Err(tonic::Status::unimplemented(\"{method} is not implemented\"))\n        }}"
-    );
-    stubs.replace_range(end..=end, &body);
-    stubs
 }
 
 /// Returns `taskstore_api::v1`.

@@ -1,12 +1,11 @@
 //! Generates the server's table of messages and methods, which drives JSON, OpenAPI and CLI flags.
 
-use heck::ToLowerCamelCase;
 use protox::prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
 
+use crate::limits;
 use crate::schema::{self, comment, description, is_in_oneof, is_read, is_token};
-use crate::{limits, names};
 
 /// Fields that JSON omits. `code` is a gRPC status code.
 const NOT_IN_JSON: [&str; 1] = ["taskstore.v1.ItemError.code"];
@@ -14,14 +13,8 @@ const NOT_IN_JSON: [&str; 1] = ["taskstore.v1.ItemError.code"];
 pub fn code(pool: &DescriptorPool) -> String {
     let messages: String = schema::messages(pool).map(message).collect();
     let methods: String = schema::methods(pool).map(method).collect();
-    let row = |field: FieldDescriptor| {
-        format!("    ({:?}, {:?}),\n", field.name(), names::standard(&field))
-    };
-    let renamed: String = names::renamed(pool).map(row).collect();
     format!(
         "use super::{{Field, Kind, Message, Method, Names}};
-
-pub static STANDARD_NAMES: &[(&str, &str)] = &[\n{renamed}];
 
 pub static MESSAGES: &[Message] = &[\n{messages}];
 
@@ -64,15 +57,9 @@ fn message(message: MessageDescriptor) -> String {
 }
 
 fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
-    let mut aliases = Vec::new();
-    if names::is_renamed(field) && schema::is_sent(field.parent_message()) {
-        let standard = names::standard(field);
-        aliases = vec![standard.clone(), standard.to_lower_camel_case()];
-        aliases.dedup();
-    }
     format!(
-        "        Field {{ name: {:?}, camel_name: {:?}, aliases: &{aliases:?}, number: {}, within: {within:?}, kind: Kind::{}, \
-         is_list: {}, is_optional: {}, is_required: {}, bounds: &{:?}, about: {:?} }},\n",
+        "        Field {{ name: {:?}, camel_name: {:?}, number: {}, within: {within:?}, kind: Kind::{}, \
+         is_list: {}, is_optional: {}, is_required: {}, rejects_empty: {}, bounds: &{:?}, about: {:?} }},\n",
         field.name(),
         field.json_name(),
         field.number(),
@@ -80,6 +67,7 @@ fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
         field.is_list(),
         field.supports_presence(),
         within.is_some() && is_token(field),
+        limits::rejects_empty(field),
         limits::keywords(field),
         description(field),
     )

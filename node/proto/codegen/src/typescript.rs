@@ -2,9 +2,6 @@
 //!
 //! Each message gets an interface with camelCase fields, one for its JSON form, and a decoder between them. A message
 //! that the client also sends gets a table of its fields' JSON names.
-//!
-//! A renamed field keeps its earlier name, and gets its standard name as an optional, non-enumerable alias. So existing
-//! literals still compile, and copies and comparisons see the same properties as before.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +25,7 @@ const RETURNED: [&str; 8] = [
     "Task",
 ];
 /// The messages whose fields are options of the client's methods.
-const SENT: [&str; 4] = ["Filter", "GroupLimits", "NewTask", "QueueRules"];
-/// These also get an interface with only the standard names.
-const SETTINGS: [&str; 2] = ["GroupLimits", "QueueRules"];
+const SENT: [&str; 4] = ["Filter", "GroupSettings", "NewTask", "QueueSettings"];
 /// Comment width, excluding indent and markers.
 const WIDTH: usize = 110;
 
@@ -52,12 +47,10 @@ pub fn code(pool: &DescriptorPool) -> String {
     let limit = |limit: limits::Limit| format!("export const {} = {};\n", limit.name, limit.max);
     let limits: String = limits::all(pool).map(limit).collect();
     let entry =
-        |field: FieldDescriptor| format!("  {}: {:?},\n", field.name(), standard_name(&field));
+        |field: FieldDescriptor| format!("  {}: {:?},\n", field.name(), option_name(&field));
     let options: String = names::in_errors(pool).map(entry).collect();
     format!(
         "
-import {{ aliases, standardCopy }} from \"./aliases.js\";
-
 {limits}
 /** The option that sets each field of a request. */
 export const OPTION_NAMES: Partial<globalThis.Record<string, string>> = {{
@@ -98,71 +91,38 @@ fn union(names: &EnumDescriptor) -> String {
     )
 }
 
-fn standard_name(field: &FieldDescriptor) -> String {
-    names::standard(field).to_lower_camel_case()
-}
-
-pub fn earlier_name(field: &FieldDescriptor) -> Option<String> {
-    names::is_renamed(field).then(|| field.name().to_lower_camel_case())
+fn option_name(field: &FieldDescriptor) -> String {
+    field.name().to_lower_camel_case()
 }
 
 fn declarations(message: &MessageDescriptor) -> String {
-    let (name, constant) = (message.name(), message.name().to_shouty_snake_case());
+    let name = message.name();
     let [mut fields, mut json, mut decoded, mut names] = [const { String::new() }; 4];
-    let [mut standard_fields, mut aliases, mut copies] = [const { String::new() }; 3];
     for field in message.fields() {
-        let (wire, standard, form) = (field.name(), standard_name(&field), Form::of(&field));
-        let (about, own) = (doc(&description(&field), "  "), wire.to_lower_camel_case());
-        let declared = format!("{about}  {standard}: {};\n", form.own);
-        standard_fields += &declared;
+        let (wire, own, form) = (field.name(), option_name(&field), Form::of(&field));
+        let about = doc(&description(&field), "  ");
+        fields += &format!("{about}  {own}: {};\n", form.own);
         json += &format!("  {wire}?: {};\n", form.json);
         decoded += &format!("    {own}: {},\n", form.decoded);
-        names += &format!("  {standard}: {wire:?},\n");
-        if standard == own {
-            fields += &declared;
-            continue;
-        }
         names += &format!("  {own}: {wire:?},\n");
-        if SETTINGS.contains(&form.own.as_str()) {
-            fields += &format!("{about}  readonly {standard}?: Standard{};\n", form.own);
-            let inner = form.own.to_shouty_snake_case();
-            copies +=
-                &format!("  {standard}: standardCopy({own:?}, () => {inner}_EARLIER_NAMES),\n");
-        } else {
-            fields += &format!("{about}  {standard}?: {};\n", form.own);
-            aliases += &format!("  {standard}: {own:?},\n");
-        }
-        fields += &format!(
-            "  /** @deprecated Use `{standard}`. */\n  {own}: {};\n",
-            form.own
-        );
     }
     let about = doc(&comment(message.parent_file(), message.path()), "");
     let mut code = format!(
-        "\n{about}export interface {name} {{\n{fields}}}\n\nexport interface {name}Json {{\n{json}}}\n"
-    );
-    if SETTINGS.contains(&name) {
-        code += &format!("\n{about}export interface Standard{name} {{\n{standard_fields}}}\n");
-    }
-    if !aliases.is_empty() {
-        code += &format!("\nexport const {constant}_EARLIER_NAMES = {{\n{aliases}}} as const;\n");
-        copies += &format!("  ...aliases({constant}_EARLIER_NAMES),\n");
-    }
-    let mut result = "decoded".to_owned();
-    if !copies.is_empty() {
-        code += &format!("\nexport const {constant}_ALIASES = {{\n{copies}}};\n");
-        result = format!("Object.defineProperties(decoded, {constant}_ALIASES)");
-    }
-    code += &format!(
         "
+{about}export interface {name} {{
+{fields}}}
+
+export interface {name}Json {{
+{json}}}
+
 export function decode{name}(json: {name}Json): {name} {{
-  const decoded: {name} = {{
+  return {{
 {decoded}  }};
-  return {result};
 }}
 "
     );
     if SENT.contains(&name) {
+        let constant = name.to_shouty_snake_case();
         code += &format!("\nexport const {constant}_FIELDS = {{\n{names}}};\n");
     }
     code
@@ -176,7 +136,7 @@ struct Form {
 }
 
 impl Form {
-    /// A field that an older store omits gets its default.
+    /// An absent field gets its default.
     fn of(field: &FieldDescriptor) -> Self {
         let same = |name: &str, default| (name.to_owned(), name.to_owned(), default, String::new());
         let text = |own: &str, default, decode: &str| {

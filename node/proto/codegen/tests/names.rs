@@ -1,4 +1,4 @@
-//! Checks that a setting has one name in the CLI, manifests and clients, and that the manual uses no earlier name.
+//! Checks that a setting has one name in the CLI, manifests and clients.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -50,8 +50,8 @@ fn declared(dir: &str, (file, head): (&str, &str)) -> Vec<String> {
     let ends = [
         "\n}",
         "\n    )",
-        "\n\n\nclass QueueRules",
-        "\n\n\nclass GroupLimits",
+        "\n\n\nclass QueueSettings",
+        "\n\n\nclass GroupSettings",
     ];
     let end = ends.iter().filter_map(|end| rest.find(end)).min();
     let names = rest[..end.expect(head)].lines().filter_map(|line| {
@@ -78,8 +78,8 @@ fn queue_settings_have_one_name() {
     let mut names = flags("queue set");
     names.retain(|name| name != "group");
     let declarations = [
-        ("protocol/messages.py", "class QueueRules("),
-        ("protocol/v1.ts", "interface StandardQueueRules {"),
+        ("protocol/messages.py", "class QueueSettings("),
+        ("protocol/v1.ts", "interface QueueSettings {"),
         ("types.go", "type QueueConfig struct"),
     ];
     assert_declared(&names, declarations);
@@ -135,55 +135,4 @@ fn other_options_have_one_name() {
         assert_eq!(names.len(), shared.split(' ').count(), "{command}");
         assert_declared(&names, declarations);
     }
-}
-
-/// Returns a language's column of the table of earlier names.
-fn earlier_names(column: usize) -> Vec<String> {
-    let page = read("docs/settings.md");
-    let cells = page.lines().filter_map(|row| row.split('|').nth(column));
-    let names = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
-    // A Go worker has this field too. The setting is only in the deprecated types, which are listed.
-    let names = names.filter(|name| *name != "Concurrency");
-    names.map(str::to_owned).collect()
-}
-
-/// A name of one word, such as `start`, counts only as an option or an attribute.
-fn uses(line: &str, name: &str) -> bool {
-    let is_one_word = name[1..].chars().all(|it| it.is_ascii_lowercase());
-    line.match_indices(name).any(|(at, _)| {
-        let (before, after) = (&line[..at], &line[at + name.len()..]);
-        let mut neighbours = before
-            .chars()
-            .last()
-            .into_iter()
-            .chain(after.chars().next());
-        let is_attribute = before.ends_with('.') && !after.starts_with('(');
-        let is_option = after.starts_with(['=', ':']);
-        neighbours.all(is_separator) && (!is_one_word || is_attribute || is_option)
-    })
-}
-
-#[test]
-fn the_examples_of_the_manual_use_no_earlier_name() {
-    let [python, typescript, go] = [3, 4, 5].map(earlier_names);
-    let pages = fs::read_dir(root().join("docs")).unwrap();
-    let pages = pages.map(|page| page.unwrap().path());
-    let mut found = Vec::new();
-    for page in pages.chain([root().join("README.md")]) {
-        let text = fs::read_to_string(&page).unwrap_or_default();
-        let mut earlier: &[String] = &[];
-        for line in text.lines() {
-            if let Some(fence) = line.trim_start().strip_prefix("```") {
-                earlier = match fence.split(' ').next() {
-                    Some("python") => &python,
-                    Some("ts" | "typescript" | "js") => &typescript,
-                    Some("go") => &go,
-                    _ => &[],
-                };
-            }
-            let used = earlier.iter().filter(|name| uses(line, name));
-            found.extend(used.map(|name| format!("{name} in {page:?}: {line}")));
-        }
-    }
-    assert!(found.is_empty(), "{found:#?}");
 }

@@ -53,7 +53,6 @@ pub async fn dial(
             let welcome: Welcome = frame.decode()?;
             check_welcome(member, to, &welcome).map_err(HandshakeError::RejectedPeer)?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
-            conn.version = welcome.version;
             Ok(())
         }
         Tag::Reject => Err(HandshakeError::RejectedByPeer(frame.decode()?)),
@@ -109,7 +108,6 @@ pub async fn accept(
             };
             conn.writer.send(Tag::Welcome, &welcome).await?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
-            conn.version = version;
             Ok(Caller {
                 member_id: hello.from,
                 name: MemberName(hello.from_name),

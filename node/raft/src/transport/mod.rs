@@ -149,8 +149,6 @@ type Writer = frame::FrameWriter<tokio::io::WriteHalf<Stream>>;
 pub struct Conn {
     reader: Reader,
     writer: Writer,
-    /// The negotiated protocol version.
-    version: u16,
     /// Until when the follower wants immediate commit notifications.
     commit_wanted_until: Instant,
     /// The last append session that was started on this connection.
@@ -163,7 +161,6 @@ impl Conn {
         Conn {
             reader: frame::FrameReader::new(read, limits::HELLO_BYTES_MAX),
             writer: frame::FrameWriter::new(write, limits::FRAME_BYTES_MAX),
-            version: wire::VERSION_MIN,
             commit_wanted_until: Instant::now(),
             session: 0,
         }
@@ -171,6 +168,6 @@ impl Conn {
 
     /// Whether the follower needs immediate commit notifications.
     fn wants_commits(&self) -> bool {
-        self.version < wire::VERSION_OF_COMMIT_WANTED || Instant::now() < self.commit_wanted_until
+        Instant::now() < self.commit_wanted_until
     }
 }

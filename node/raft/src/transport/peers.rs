@@ -92,13 +92,12 @@ impl HeartbeatCounter {
 pub struct LastReport {
     pub at: Instant,
     pub report: MemberReport,
-    /// Members before protocol version 3 do not report it.
-    pub progress: Option<Progress>,
+    pub progress: Progress,
 }
 
 impl LastReport {
     pub fn disk(&self) -> DiskReport {
-        self.progress.map_or(DiskReport::Fast, |it| it.disk)
+        self.progress.disk
     }
 }
 
@@ -273,12 +272,7 @@ impl Peers {
         high.any(|heard| heard.at.elapsed() <= within)
     }
 
-    pub(crate) fn record_report(
-        &self,
-        from: MemberId,
-        report: MemberReport,
-        progress: Option<Progress>,
-    ) {
+    pub(crate) fn record_report(&self, from: MemberId, report: MemberReport, progress: Progress) {
         let heard = LastReport {
             at: Instant::now(),
             report,

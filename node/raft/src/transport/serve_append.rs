@@ -11,7 +11,7 @@ use super::append::{outcome_out, read_append};
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::Peers;
 use super::server::{RaftHandler, Stopped};
-use super::wire::{AppendOutcome, AppendReply, VERSION_OF_COMMIT_WANTED};
+use super::wire::{AppendOutcome, AppendReply};
 use super::{COMMIT_WANTED_FOR, Conn};
 use limits::APPENDS_IN_FLIGHT_MAX;
 
@@ -36,7 +36,6 @@ pub(super) async fn serve<R: RaftHandler>(
     let mut replies = FuturesOrdered::new();
     // The bytes of the requests in flight, and the next request.
     let (mut coming, mut next): (usize, Option<Frame>) = (0, None);
-    let can_ask = conn.version >= VERSION_OF_COMMIT_WANTED;
     let (mut awaiting, mut ask_at) = (peers.watch_awaiting(), Instant::now());
     loop {
         let awaits = *awaiting.borrow_and_update() > 0;
@@ -45,7 +44,7 @@ pub(super) async fn serve<R: RaftHandler>(
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
             // A former leader keeps the connection open without reading it, so never queue a second frame.
-            () = sleep_until(ask_at), if can_ask && awaits && !conn.writer.has_work() => {
+            () = sleep_until(ask_at), if awaits && !conn.writer.has_work() => {
                 conn.writer.push_with(Tag::CommitWanted, |_| Ok(()))?;
                 // Renew the request before it expires at the leader.
                 ask_at = Instant::now() + COMMIT_WANTED_FOR / 2;
@@ -68,7 +67,7 @@ pub(super) async fn serve<R: RaftHandler>(
                 next = Some(frame);
             }
             () = sleep(LOG_FULL_RETRY), if next.is_some() => {}
-            Ok(()) = awaiting.changed(), if can_ask && !awaits => {}
+            Ok(()) = awaiting.changed(), if !awaits => {}
         }
         let Some(frame) = next.take_if(|frame| raft.has_room(coming + frame.body.len())) else {
             continue;

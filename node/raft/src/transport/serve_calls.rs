@@ -17,8 +17,8 @@ use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    AppendOutcome, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply,
-    VERSION_OF_DELTAS, VoteArgs, VoteReply,
+    AppendOutcome, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs,
+    VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::MemberId;
@@ -31,10 +31,9 @@ pub(super) async fn serve_control<R: RaftHandler>(
     peers: &Arc<Peers>,
     idle: Duration,
 ) -> Result<(), FrameError> {
-    let version = conn.version;
     serve(conn, idle, CONTROL_CALLS_MAX, |tag, body| {
         let (raft, peers) = (Arc::clone(raft), Arc::clone(peers));
-        Ok(async move { control(raft.as_ref(), &peers, from, version, tag, body).await })
+        Ok(async move { control(raft.as_ref(), &peers, from, tag, body).await })
     })
     .await
 }
@@ -43,7 +42,6 @@ async fn control<R: RaftHandler>(
     raft: &R,
     peers: &Peers,
     from: MemberId,
-    version: u16,
     tag: Tag,
     body: Bytes,
 ) -> Result<Bytes, FrameError> {
@@ -71,10 +69,7 @@ async fn control<R: RaftHandler>(
             }
             let report = raft.report();
             let reply = HeartbeatReply { outcome, report };
-            match version >= VERSION_OF_DELTAS {
-                true => encoded(tag, &(reply, raft.progress().for_version(version))),
-                false => encoded(tag, &reply),
-            }
+            encoded(tag, &(reply, raft.progress()))
         }
         Tag::Vote => {
             let args: VoteArgs = decode_whole(tag, body)?;

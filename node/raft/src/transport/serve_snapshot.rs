@@ -113,7 +113,7 @@ async fn transfer<K: SnapshotSink>(
 ) -> Result<(SnapshotBegin, IncomingSnapshot<K>), NotTaken> {
     if first.tag == Tag::SnapshotBegin {
         let begin: SnapshotBegin = first.decode()?;
-        // Earlier versions expect no keep-alive here, so this sender must retry instead of waiting.
+        // The sender has its snapshot open, so it retries with a newer one instead of waiting.
         let turn = turn.clone().try_lock_owned();
         let turn = turn.map_err(|_| local("another snapshot is being received"))?;
         let (id, bytes) = (begin.id.clone(), begin.bytes);

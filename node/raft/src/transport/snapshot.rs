@@ -6,7 +6,7 @@
 //! receiver:              DeltaWanted         At          At …       Done
 //! ```
 //!
-//! Without the first exchange, the whole snapshot is sent. Earlier versions and feature levels need that.
+//! Without the first exchange, the whole snapshot is sent. A snapshot from before checkpoints has no deltas.
 
 use std::io;
 use std::time::Duration;
@@ -21,10 +21,7 @@ use super::checkpoints::Side;
 use super::dial::{DialError, Link};
 use super::frame::{FrameError, Tag, encode};
 use super::lagging::Sending;
-use super::wire::{
-    DeltaWanted, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed, VERSION_OF_DELTAS,
-    VERSION_OF_DISK_PROGRESS,
-};
+use super::wire::{DeltaWanted, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
 use storage::types::{TypeConfig, Vote};
@@ -149,7 +146,7 @@ impl Sender<'_> {
     }
 
     async fn open(&mut self, data: impl SnapshotData) -> Result<SnapshotSource, SendError> {
-        if self.conn.version < VERSION_OF_DELTAS || !data.has_deltas() {
+        if !data.has_deltas() {
             let source = blocking(move || data.into_source(None)).await;
             // The export may have outlasted the receiver's idle timeout.
             self.conn = self.link.dial(Lane::Snapshot).await?;
@@ -233,9 +230,8 @@ impl Sender<'_> {
                 .await
                 .map_err(|_| SendError::Timeout(limit))??;
             match frame.tag {
-                Tag::SnapshotBusy if self.conn.version >= VERSION_OF_DISK_PROGRESS => {}
-                // An earlier version cannot say whether it makes progress.
-                Tag::SnapshotBusy | Tag::SnapshotAdvanced => on_advance(),
+                Tag::SnapshotBusy => {}
+                Tag::SnapshotAdvanced => on_advance(),
                 Tag::SnapshotFailed => {
                     return Err(SendError::Rejected(
                         frame.decode::<SnapshotFailed>()?.reason,
@@ -268,7 +264,7 @@ pub(super) async fn report_progress_until<T>(
             return Ok(outcome);
         }
         let before = std::mem::replace(&mut done, work_done());
-        let tag = match before < done && conn.version >= VERSION_OF_DISK_PROGRESS {
+        let tag = match before < done {
             true => Tag::SnapshotAdvanced,
             false => Tag::SnapshotBusy,
         };

@@ -14,14 +14,9 @@ use taskstore_proto::level::Level;
 use storage::codec::CodecError::{self, InvalidMembership};
 use storage::types::{self, MemberId, MemberName, TypeConfig};
 
-pub const VERSION_MIN: u16 = 1;
+/// Every member with this version supports `Level::FIRST_SERVED`, so a quorum may raise a store to that level.
+pub const VERSION_MIN: u16 = 4;
 pub const VERSION_MAX: u16 = 4;
-/// From this version on, a follower asks for immediate commit notifications when it needs them.
-pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
-/// From this version on, snapshots are sent as deltas, and `Progress` follows a `HeartbeatReply`.
-pub const VERSION_OF_DELTAS: u16 = 3;
-/// From this version on, there are `DiskReport::Recovered` and `Tag::SnapshotAdvanced`.
-pub const VERSION_OF_DISK_PROGRESS: u16 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lane {
@@ -153,17 +148,6 @@ pub struct HeartbeatReply {
 pub struct Progress {
     pub applied_index: u64,
     pub disk: DiskReport,
-}
-
-impl Progress {
-    /// Returns what a leader with this protocol version can decode.
-    pub fn for_version(self, version: u16) -> Progress {
-        let disk = match self.disk {
-            DiskReport::Recovered if version < VERSION_OF_DISK_PROGRESS => DiskReport::Stalled,
-            disk => disk,
-        };
-        Progress { disk, ..self }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -66,11 +66,10 @@ BEGIN
       IF json_typeof(item) NOT IN ('string', 'null') OR octet_length(content) > bytes_max THEN
         problem := concat('must be a string of at most ', bytes_max, ' bytes');
       END IF;
-    WHEN field IN ('priority', 'attempts_max', 'attemptsMax', 'lease_ms', 'leaseMs', 'run_ms_max', 'runMsMax',
-                   'not_before_ms', 'notBeforeMs', 'start_by_ms', 'startByMs',
-                   'max_attempts', 'maxAttempts', 'timeout_ms', 'timeoutMs', 'expires_ms', 'expiresMs') THEN
+    WHEN field IN ('priority', 'max_attempts', 'maxAttempts', 'lease_ms', 'leaseMs', 'timeout_ms', 'timeoutMs',
+                   'not_before_ms', 'notBeforeMs', 'expires_ms', 'expiresMs') THEN
       amount := CASE WHEN content !~ '^[-+]?[0-9]+([.][0-9]*)?([eE][-+]?[0-9]+)?$' THEN '-1' ELSE content END;
-      IF field ~ '^(not|start|expires)' AND amount <> 0
+      IF field ~ '^(not|expires)' AND amount <> 0
           AND (amount <> trunc(amount) OR amount NOT BETWEEN 1e11 AND 1e13) THEN
         problem := 'must be a Unix time in whole milliseconds';
       ELSIF amount < 0 OR amount <> trunc(amount) THEN

@@ -70,6 +70,24 @@ async fn a_taken_id_is_an_error_unless_the_task_is_the_same() {
 
 #[tokio::test]
 #[ignore = "cargo verify outbox"]
+async fn a_repeated_insert_with_a_delay_is_the_same_task() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let later = "(extract(epoch FROM clock_timestamp()) * 1000)::bigint + 60000";
+    for again in 0..2 {
+        let task =
+            format!("json_build_object('id', 'reminder-7', 'not_before_ms', {later} + {again})");
+        postgres.insert("mail", &task, 1).await;
+    }
+    let _relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_drained().await;
+    assert_eq!(
+        postgres.sql("SELECT error FROM taskstore_outbox").await,
+        ["NULL"; 2]
+    );
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
 async fn repeated_unique_keys_share_a_transaction() {
     let (store, postgres) = (Store::dev(), Postgres::start().await);
     for (queue, replace) in [("first", false), ("last", true)] {

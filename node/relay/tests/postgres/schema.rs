@@ -62,13 +62,13 @@ fn tasks() -> Vec<(String, String)> {
         (r#"{"group": 7}"#, "task.group must be a string"),
         (r#"{"not_before_ms": 1700000000000.5}"#, "task.not_before_ms must be a Unix time"),
         (r#"{"not_before_ms": 1700000000}"#, "task.not_before_ms must be a Unix time"),
-        (r#"{"start_by_ms": "2030-01-01"}"#, "task.start_by_ms must be a Unix time"),
+        (r#"{"expires_ms": "2030-01-01"}"#, "task.expires_ms must be a Unix time"),
         (r#"{"lease_ms": 100.5}"#, "task.lease_ms must be a non-negative integer"),
         (r#"{"payload": "two words"}"#, "task.payload must be Base64"),
         (r#"{"labels": ["a,b"]}"#, "task.labels must"),
         (r#"{"labels": [7]}"#, "task.labels must"),
         (r#"{"parent": "p"}"#, "task.parent is not supported"),
-        (r#"{"notBeforeMs": 1.7e12, "priority": "3", "attempts_max": 3.0, "lease_ms": 0}"#, ""),
+        (r#"{"notBeforeMs": 1.7e12, "priority": "3", "max_attempts": 3.0, "lease_ms": 0}"#, ""),
         (r#"{"json": ["\u0000", "\ud83e\udd80", "\\u0000", "é"], "\u006bind": "\u00e9"}"#, ""),
         (r#"{"payload": "-_8", "unique_key": "k", "replace": "true", "parent": ""}"#, ""),
     ];
@@ -80,8 +80,9 @@ fn tasks() -> Vec<(String, String)> {
     let text = |bytes| json!("A".repeat(bytes));
     add("json", text((1 << 20) - 2), text((1 << 20) - 1));
     // The SQL repeats the protocol's fields and size limits.
-    for field in protocol::message("NewTask").fields {
-        for name in [field.name, field.camel_name].iter().chain(field.aliases) {
+    let fields = protocol::message("NewTask").fields.iter();
+    for field in fields.filter(|field| field.name != "delay_ms") {
+        for name in [field.name, field.camel_name] {
             add(name, json!(null), json!({}));
         }
         for (bound, limit) in field.bounds.iter().filter(|(bound, _)| *bound != "maximum") {

@@ -146,17 +146,10 @@ pub async fn find_predecessors(
         .await
         .inspect_err(|_| client.reset())
         .map_err(status)?;
-    let mut problems = predecessors.iter().filter(|it| !it.problem.is_empty());
-    match problems.next().filter(|_| !request.accepts_problems) {
-        Some(it) => Err(Status::data_loss(format!(
-            "cluster {}: {}",
-            it.cluster_id, it.problem
-        ))),
-        None => Ok(v1::FindPredecessorsResponse {
-            predecessors,
-            recorded: is_own,
-        }),
-    }
+    Ok(v1::FindPredecessorsResponse {
+        predecessors,
+        recorded: is_own,
+    })
 }
 
 pub async fn prune(

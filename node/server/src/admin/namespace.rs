@@ -9,9 +9,8 @@ use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use settings::file::{read_queue, read_schedule};
-use settings::rejection::in_file_terms;
+use settings::rejection::{reword, setting_name};
 use settings::{PAUSED, in_resource_terms};
-use state::model::Level;
 
 pub async fn apply(
     dispatcher: &Dispatcher,
@@ -97,12 +96,8 @@ fn parse(item: v1::DeclaredItem) -> ApiResult<Item> {
         Some(Declared::DeleteSchedule(_)) => Ok(Desired::NoSchedule),
         None => return Err(Problem::field("desired", "is required")),
     };
-    let desired = desired.map_err(|error| {
-        // The position refers to text that the user never sees.
-        let text = error.to_string();
-        let text = text.rsplit_once(" at line ").map_or(&*text, |it| it.0);
-        Problem::new(Reason::InvalidField, text)
-    })?;
+    // The line refers to text that the user never sees.
+    let desired = desired.map_err(|error| Problem::new(Reason::InvalidField, error.cause))?;
     let name = item.name;
     Ok(Item { name, desired })
 }
@@ -130,7 +125,7 @@ fn result(planned: ApiResult<Plan>) -> Result<v1::AppliedItem, Status> {
     };
     Ok(v1::AppliedItem {
         changes: changes.iter().map(|it| in_resource_terms(it)).collect(),
-        error: in_resource_terms(&in_file_terms(&error, "")),
+        error: in_resource_terms(&reword(&error, setting_name)),
         waits: false,
         paused,
     })
@@ -164,10 +159,6 @@ impl Store for Namespace {
         Some(&self.caller)
     }
 
-    fn level(&self) -> Level {
-        self.dispatcher.level()
-    }
-
     async fn queue(&self, name: &str) -> ApiResult<v1::Queue> {
         let (namespace, queue) = (self.namespace(), name.to_owned());
         self.call(v1::GetQueueRequest { namespace, queue }).await
@@ -187,7 +178,7 @@ impl Store for Namespace {
 
     async fn write(&self, write: Write) -> ApiResult<Object> {
         match write {
-            Write::SetQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
+            Write::UpdateQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
             Write::PauseQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
             Write::ResumeQueue(it) => self.call(it).await.map(Box::new).map(Object::Queue),
             Write::SetSchedule(it) => self.call(*it).await.map(Box::new).map(Object::Schedule),

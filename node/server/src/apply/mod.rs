@@ -19,7 +19,6 @@ use crate::handlers::operations::Call;
 use crate::handlers::{Handling, RequestContext};
 use service::clock::now_ms;
 use settings::Values;
-use state::model::Level;
 
 pub use self::queue::{Omitted, current_values, sqs_record};
 pub use self::store::{Object, Plan, Store, Write};
@@ -56,8 +55,8 @@ impl Item {
         let plan = self.plan(store).await?;
         let mut writes = plan.writes.iter().cloned();
         let validated = writes.try_for_each(|write| match write {
-            Write::SetQueue(request) => validate(request, store.level()),
-            Write::SetSchedule(request) => validate(*request, store.level()),
+            Write::UpdateQueue(request) => validate(request),
+            Write::SetSchedule(request) => validate(*request),
             Write::PauseQueue(_) | Write::ResumeQueue(_) | Write::DeleteSchedule(_) => Ok(()),
         });
         validated.and(plan.conflict.clone()).map_err(S::error)?;
@@ -83,10 +82,9 @@ impl fmt::Display for Item {
     }
 }
 
-fn validate(request: impl Call, level: Level) -> ApiResult<()> {
+fn validate(request: impl Call) -> ApiResult<()> {
     let context = RequestContext {
         now_ms: now_ms(),
-        level,
         sent: &[],
         handling: Handling::Strict,
     };

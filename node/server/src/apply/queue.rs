@@ -7,15 +7,15 @@ use crate::error::ApiResult;
 use crate::json::{message, values};
 use crate::sqs::QUEUE_KEYS;
 use settings::{PAUSED, Values, changes, queue_settings};
-use state::model::Rejection;
+use state::model::{Rejection, Settings};
 use state::validate::REQUEST;
 
-/// The fields of `QueueRules` that make a queue behave as its SQS clients expect.
+/// The fields of `QueueSettings` that make a queue behave as its SQS clients expect.
 const SQS_SETTINGS: [&str; 5] = [
-    "attempts_max",
-    "crashes_max",
-    "retry_ms_first",
-    "retry_ms_max",
+    "max_attempts",
+    "max_lease_expirations",
+    "backoff_initial_ms",
+    "backoff_max_ms",
     "ordered",
 ];
 
@@ -28,7 +28,7 @@ pub enum Omitted {
 }
 
 pub fn current_values(queue: &v1::Queue) -> Values {
-    let mut set = values(&queue.rules.unwrap_or_default());
+    let mut set = values(&queue.settings.unwrap_or_default());
     set.insert(PAUSED.to_owned(), queue.paused.into());
     set
 }
@@ -51,7 +51,7 @@ pub async fn plan<S: Store>(
     let before = store.queue(name).await?;
     let mut desired = Values::new();
     if omitted == Omitted::Reset {
-        desired = values(&v1::QueueRules::default());
+        desired = values(&v1::QueueSettings::default());
         if store.is_sqs_queue(name).await? {
             desired.retain(|field, _| !SQS_SETTINGS.contains(&field.as_str()));
         }
@@ -66,7 +66,7 @@ fn diff(before: v1::Queue, settings: Values) -> ApiResult<Plan> {
     settings::update(&mut desired, settings);
     let changes = changes(queue_settings(), &current, &desired);
     let paused = desired.remove(PAUSED) == Some(true.into());
-    let rules: v1::QueueRules = message(&desired)?;
+    let settings: v1::QueueSettings = message(&desired)?;
     let names = || (before.namespace.clone(), before.queue.clone());
     let mut writes = Vec::new();
     // Pause first and resume last, so that no task starts under a half-applied update.
@@ -77,12 +77,18 @@ fn diff(before: v1::Queue, settings: Values) -> ApiResult<Plan> {
             queue,
         }));
     }
-    if rules != before.rules.unwrap_or_default() {
-        let ((namespace, queue), rules) = (names(), Some(rules));
-        writes.push(Write::SetQueue(v1::SetQueueRequest {
+    if settings != before.settings.unwrap_or_default() {
+        desired.retain(|name, value| current.get(name) != Some(value));
+        let defaults = values(&v1::QueueSettings::default());
+        let reset = desired
+            .iter()
+            .filter(|(name, value)| defaults.get(*name) == Some(value));
+        let (namespace, queue) = names();
+        writes.push(Write::UpdateQueue(v1::UpdateQueueRequest {
             namespace,
             queue,
-            rules,
+            settings: Some(message(&desired)?),
+            reset: reset.map(|(name, _)| name.clone()).collect(),
         }));
     }
     if before.paused && !paused {
@@ -95,21 +101,22 @@ fn diff(before: v1::Queue, settings: Values) -> ApiResult<Plan> {
     Ok(Plan {
         changes,
         writes,
-        conflict: check_order(&before, &rules),
+        conflict: check(&before, &settings),
         object: Object::Queue(Box::new(v1::Queue {
-            rules: Some(rules),
+            settings: Some(settings),
             paused,
             ..before
         })),
     })
 }
 
-/// Rejects a change of `ordered` as the store would, which depends on the queue's tasks.
-fn check_order(before: &v1::Queue, rules: &v1::QueueRules) -> ApiResult<()> {
+/// Rejects the resulting settings as the store would. A change of `ordered` depends on the queue's tasks.
+fn check(before: &v1::Queue, settings: &v1::QueueSettings) -> ApiResult<()> {
+    settings.check().map_err(Rejection::SettingsConflict)?;
     let tasks = before.stats.map_or(0, |it| {
         it.scheduled + it.available + it.running + it.retryable + it.pending
     });
-    if before.rules.unwrap_or_default().ordered == rules.ordered || tasks == 0 {
+    if before.settings.unwrap_or_default().ordered == settings.ordered || tasks == 0 {
         return Ok(());
     }
     let queue = REQUEST.name("queue", &before.queue)?;

@@ -58,6 +58,8 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
         Some(before) => changes(schedule_settings(), &values(before), &values(&after)),
         None => vec!["created".to_owned()],
     };
+    // A pause that arrives meanwhile must stay.
+    let changes_pause = before.as_ref().is_some_and(|it| it.paused) != after.paused;
     if let Some(before) = before.filter(|_| changes.is_empty()) {
         return unchanged(Object::Schedule(before.into()));
     }
@@ -81,7 +83,7 @@ fn diff(before: Option<v1::Schedule>, after: v1::Schedule) -> Plan {
         time_zone,
         every_ms,
         task,
-        paused,
+        paused: (changes_pause || paused).then_some(paused),
         paused_by,
     };
     Plan {

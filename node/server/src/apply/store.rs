@@ -3,7 +3,6 @@
 use taskstore_wire::v1;
 
 use crate::error::{ApiResult, Problem};
-use state::model::Level;
 
 /// One namespace of a store.
 pub trait Store: Sync {
@@ -18,9 +17,6 @@ pub trait Store: Sync {
     fn owner(&self) -> Option<&str> {
         None
     }
-
-    /// The feature level that writes are checked against.
-    fn level(&self) -> Level;
 
     fn queue(&self, name: &str) -> impl Future<Output = Result<v1::Queue, Self::Error>> + Send;
 
@@ -37,7 +33,7 @@ pub trait Store: Sync {
 
 #[derive(Debug, Clone)]
 pub enum Write {
-    SetQueue(v1::SetQueueRequest),
+    UpdateQueue(v1::UpdateQueueRequest),
     PauseQueue(v1::PauseQueueRequest),
     ResumeQueue(v1::ResumeQueueRequest),
     SetSchedule(Box<v1::SetScheduleRequest>),

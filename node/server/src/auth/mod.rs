@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, We
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
+use taskstore_proto::DEFAULT_TOKEN_NAME;
 use tokio::sync::watch;
 
 use self::jwt::{Jwt, TokenError};
@@ -102,6 +103,8 @@ impl TokenCache {
 pub struct Authenticator {
     /// The mounted Secret, with one file per token.
     tokens_dir: Option<PathBuf>,
+    /// Says where to get the default token.
+    default_token_hint: Option<String>,
     /// Those tokens and their names.
     static_tokens: RwLock<Vec<(Token, String)>>,
     cache: Mutex<TokenCache>,
@@ -120,6 +123,20 @@ impl Authenticator {
         };
         authenticator.reload();
         authenticator
+    }
+
+    /// Names the Kubernetes Secret with the default token, as `NAMESPACE/NAME`.
+    pub fn with_token_secret(self, secret: Option<&str>) -> Authenticator {
+        let hint = |(namespace, name): (&str, &str)| {
+            format!(
+                "the Secret {name} has one: mount it at /var/run/secrets/taskstore, or print it with `kubectl get secret \
+                 {name} --namespace {namespace} -o go-template='{{{{.data.token | base64decode}}}}'`"
+            )
+        };
+        Authenticator {
+            default_token_hint: secret.and_then(|it| it.split_once('/')).map(hint),
+            ..self
+        }
     }
 
     /// Reloads the static tokens. A missing directory means there are none.
@@ -158,10 +175,20 @@ impl Authenticator {
         match (&credentials.token, &credentials.certificate) {
             (Some(token), _) => self.identify_token(rules, token),
             (None, Some(name)) => Ok(Caller::Certificate(name.clone())),
-            (None, None) => Err(Problem::new(
-                Reason::TokenMissing,
-                "authentication required: send a token in the header `Authorization: Bearer TOKEN`",
-            )),
+            (None, None) => Err(self.token_missing(rules)),
+        }
+    }
+
+    fn token_missing(&self, rules: &AccessRow) -> Problem {
+        let problem = Problem::new(
+            Reason::TokenMissing,
+            "authentication required: send a token in the header `Authorization: Bearer TOKEN`",
+        );
+        let is_default =
+            |it: &Caller| matches!(it, Caller::Token(name) if name == DEFAULT_TOKEN_NAME);
+        match &self.default_token_hint {
+            Some(hint) if rules.access.subjects().any(is_default) => problem.with_hint(hint),
+            _ => problem,
         }
     }
 

@@ -8,9 +8,9 @@ use super::unknown_fields::RawTask;
 use super::{RequestContext, new_id, queue_name};
 use crate::error::ApiResult;
 use limits::*;
-use service::level;
 use service::request::Request;
-use state::model::{Carried, CreateTasks, Creation, Feature, Level, Name, Rejection, carried};
+use state::commands::Command;
+use state::model::{Carried, CreateTasks, Creation, Name, carried};
 use state::validate::{Fields, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
@@ -18,7 +18,7 @@ pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<
     let task = request.task.ok_or_else(missing)?;
     let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     let tasks = vec![standalone_task(REQUEST, task, context)?];
-    Ok(create_all(namespace, queue, tasks, context))
+    Ok(create_all(namespace, queue, tasks))
 }
 
 pub fn create_batch(
@@ -31,7 +31,7 @@ pub fn create_batch(
     })?;
     let bytes = tasks.iter().map(Creation::bytes).sum();
     REQUEST.fits("tasks", bytes, BATCH_BYTES_MAX)?;
-    Ok(create_all(namespace, queue, tasks, context))
+    Ok(create_all(namespace, queue, tasks))
 }
 
 fn standalone_task(at: Fields, task: v1::NewTask, context: RequestContext) -> ApiResult<Creation> {
@@ -43,18 +43,12 @@ fn standalone_task(at: Fields, task: v1::NewTask, context: RequestContext) -> Ap
     new_task(at, task, context)
 }
 
-fn create_all(
-    namespace: Name,
-    queue: Name,
-    tasks: Vec<Creation>,
-    context: RequestContext,
-) -> Request {
-    let create = CreateTasks {
+fn create_all(namespace: Name, queue: Name, tasks: Vec<Creation>) -> Request {
+    Request::Write(Command::CreateTasks(CreateTasks {
         namespace,
         queue,
         tasks,
-    };
-    Request::Write(create.at_level(context.level))
+    }))
 }
 
 pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
@@ -66,7 +60,7 @@ pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
     Ok(())
 }
 
-/// Validates a task whose size limits are already checked, and fills in a missing id.
+/// Validates a task whose size limits are already checked, and fills in a missing id and the end of its delay.
 pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> ApiResult<Creation> {
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
         return Err(at
@@ -88,27 +82,36 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
             .into());
     }
     labels(at, &task.labels)?;
-    at.time_ms("start_by_ms", task.start_by_ms, context.now_ms)?;
-    if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
-        let constraint = "must not be before not_before_ms";
-        return Err(at.invalid("start_by_ms", constraint).into());
+    if task.delay_ms != 0 && task.not_before_ms != 0 {
+        return Err(at
+            .invalid("delay_ms", "cannot be combined with not_before_ms")
+            .into());
     }
     let mut message = message(&task, context.sent.get(at.index()));
-    if task.id.is_empty() {
-        task.id = new_id();
-        // Protobuf keeps the last value of a field, so appending the id sets it.
-        let id = v1::NewTask {
-            id: task.id.clone(),
-            ..v1::NewTask::default()
+    if task.id.is_empty() || task.delay_ms != 0 {
+        let mut filled = v1::NewTask::default();
+        if task.id.is_empty() {
+            task.id = new_id();
+            filled.id.clone_from(&task.id);
+        }
+        if task.delay_ms != 0 {
+            task.not_before_ms = context.now_ms + task.delay_ms;
+            filled.not_before_ms = task.not_before_ms;
+        }
+        // Protobuf keeps the last value of a field, so appending one sets it.
+        message = [&message[..], &filled.encode_to_vec()].concat().into();
+    }
+    at.time_ms("expires_ms", task.expires_ms, context.now_ms)?;
+    if task.expires_ms != 0 && task.expires_ms < task.not_before_ms {
+        let constraint = match task.delay_ms {
+            0 => "must not be before not_before_ms",
+            _ => "must not be before delay_ms",
         };
-        message = [&message[..], &id.encode_to_vec()].concat().into();
+        return Err(at.invalid("expires_ms", constraint).into());
     }
     at.new_task_id(&task.id)?;
     at.time_ms("not_before_ms", task.not_before_ms, context.now_ms)?;
-    let mut new = Creation::from_message(task, message);
-    if !context.level.has(Feature::TaskDetails) {
-        downgrade(&mut new, context.level)?;
-    }
+    let new = Creation::from_message(task, message);
     if let Some(details) = &new.options.details {
         let whole = "labels, traceparent and tracestate together";
         at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
@@ -140,29 +143,8 @@ fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
     typed.chain([carried.bytes()]).flatten().copied().collect()
 }
 
-/// Adapts a task to a store below feature level 5, whose commands have no details. Details that affect behaviour are
-/// rejected.
-fn downgrade(new: &mut Creation, level: Level) -> ApiResult<()> {
-    if new.options.step.is_set() {
-        return Err(Rejection::FeatureNotActive { level: new.level() }.into());
-    }
-    if new.task.attempts_max == 0 {
-        new.task.attempts_max = level::attempts_default(level);
-    }
-    // Clients add trace context automatically, so drop it rather than fail the create during an upgrade.
-    match new.options.details.take() {
-        Some(details) if !details.encode_typed().is_empty() => {
-            let level = Feature::TaskDetails.level();
-            Err(Rejection::FeatureNotActive { level }.into())
-        }
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use state::model::TaskOptions;
-
     use super::*;
     use crate::handlers::Handling;
     use crate::handlers::operations::Call;
@@ -170,7 +152,6 @@ mod tests {
 
     const CONTEXT: RequestContext = RequestContext {
         now_ms: 0,
-        level: Level(1),
         sent: &[],
         handling: Handling::Strict,
     };
@@ -183,17 +164,9 @@ mod tests {
         // The field's tag and length take five bytes.
         let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
         for task in &mut largest.tasks {
-            (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
+            (task.timeout_ms, task.expires_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
         }
-        let create = |batch| {
-            create_batch(
-                batch,
-                RequestContext {
-                    level: Level(5),
-                    ..CONTEXT
-                },
-            )
-        };
+        let create = |batch| create_batch(batch, CONTEXT);
         fits(create(largest).unwrap());
         assert!(create(batch(vec![7; bytes], "s".into())).is_err());
     }
@@ -220,17 +193,7 @@ mod tests {
             let message = Bytes::from(message.concat());
             let sent = batch.tasks.iter().map(|_| RawTask::Whole(message.clone()));
             let sent = &sent.collect::<Vec<_>>();
-            fits(
-                create_batch(
-                    batch.clone(),
-                    RequestContext {
-                        level: Level(5),
-                        sent,
-                        ..CONTEXT
-                    },
-                )
-                .unwrap(),
-            );
+            fits(create_batch(batch.clone(), RequestContext { sent, ..CONTEXT }).unwrap());
         }
     }
 
@@ -245,7 +208,7 @@ mod tests {
             priority: NEW_TASK_PRIORITY_MAX as u32,
             not_before_ms: NOT_BEFORE_AHEAD_MS_MAX,
             lease_ms: NEW_TASK_LEASE_MS_MAX,
-            attempts_max: ATTEMPTS_MAX,
+            max_attempts: ATTEMPTS_MAX,
             unique_key: kind.clone(),
             unique_running: true,
             replace: true,
@@ -259,22 +222,6 @@ mod tests {
             queue: "q".repeat(NAME_CHARS_MAX),
             tasks: tasks.collect(),
         }
-    }
-
-    #[test]
-    fn below_level_5_a_trace_is_dropped_and_labels_are_rejected() {
-        let mut task = v1::NewTask {
-            traceparent: "00-1-2-01".into(),
-            ..v1::NewTask::default()
-        };
-        let context = RequestContext {
-            level: Level(4),
-            ..CONTEXT
-        };
-        let new = new_task(REQUEST, task.clone(), context).unwrap();
-        assert_eq!(new.options, TaskOptions::default());
-        task.labels.push("customer=7".into());
-        assert!(new_task(REQUEST, task, context).is_err());
     }
 
     #[test]

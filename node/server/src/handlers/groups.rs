@@ -8,13 +8,13 @@ use super::{page_size, page_token, queue_name, queues};
 use crate::error::ApiResult;
 use service::request::{LocalRequest, Request, Response};
 use state::commands::{GroupChange, Outcome, SettingsChange};
-use state::model::Encoded;
+use state::model::{Encoded, Rejection, Settings};
 use state::query::{GroupQuery, GroupSelection};
 use state::validate::REQUEST;
 
 pub fn list(request: v1::ListGroupsRequest) -> Prepared<impl MapResponse<v1::ListGroupsResponse>> {
     let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
-    let selection = match (request.overridden, &*request.group, &*request.page_token) {
+    let selection = match (request.overridden, request.group(), &*request.page_token) {
         (false, "", "") => GroupSelection::Largest,
         (false, group, "") => GroupSelection::One(group.into()),
         (true, "", "") => GroupSelection::Overridden(String::new()),
@@ -49,18 +49,19 @@ pub fn list(request: v1::ListGroupsRequest) -> Prepared<impl MapResponse<v1::Lis
 }
 
 pub fn set(request: &v1::SetGroupRequest) -> ApiResult<Request> {
-    let limits = request.limits.unwrap_or_default();
-    if limits.starts_per_ms != 0 && limits.starts_max == 0 {
-        return Err(REQUEST
-            .invalid("starts_max", "is required with starts_per_ms")
-            .into());
-    }
+    let limits = request.settings.unwrap_or_default();
+    limits.check().map_err(Rejection::SettingsConflict)?;
     change(
         &request.namespace,
         &request.queue,
         &request.group,
         GroupChange::Limits(Encoded(limits)),
     )
+}
+
+pub fn update(request: &v1::UpdateGroupRequest) -> ApiResult<Request> {
+    let update = GroupChange::Update(queues::settings_update(request.settings, &request.reset)?);
+    change(&request.namespace, &request.queue, &request.group, update)
 }
 
 pub fn pause(request: &v1::PauseGroupRequest) -> ApiResult<Request> {

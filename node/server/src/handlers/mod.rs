@@ -22,7 +22,7 @@ use self::unknown_fields::RawTask;
 use crate::error::ApiResult;
 use limits::PAGE_SIZE_DEFAULT;
 use service::request::{LocalRequest, Request};
-use state::model::{Level, Name};
+use state::model::Name;
 use state::validate::REQUEST;
 
 /// Makes the receiving member serve a read locally if it has a `min_revision` or a wait.
@@ -44,8 +44,6 @@ fn page_size(requested: u32) -> u32 {
 #[derive(Debug, Clone, Copy)]
 pub struct RequestContext<'a> {
     pub now_ms: u64,
-    /// The store's feature level, which selects defaults and command formats.
-    pub level: Level,
     /// The request's new tasks as the client encoded them, by list index. Empty for requests that the member builds
     /// itself.
     pub sent: &'a [RawTask],
@@ -77,7 +75,7 @@ fn or_new_id(id: String) -> String {
     if id.is_empty() { new_id() } else { id }
 }
 
-fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
+pub(crate) fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
     match value == T::default() {
         true => default,
         false => value,

@@ -135,7 +135,7 @@ operations! {
         => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
     ActRequest -> ActResponse, Manage,
         POST "/v1/namespaces/{namespace}/tasks:act"
-        => |request, context| (search::act(request, context.level)?, responses::act);
+        => |request, _| (search::act(request)?, responses::act);
     GetRequest -> Task, Monitor,
         GET "/v1/namespaces/{namespace}/tasks/{id}",
         GET "/v1/namespaces/{namespace}/tasks:get"
@@ -155,7 +155,7 @@ operations! {
         => |request, _| (tasks::queue_stats(request)?, responses::queue_stats);
     CountRequest -> CountResponse, Monitor,
         POST "/v1/namespaces/{namespace}/tasks:count"
-        => |request, context| (search::count(request, context.level)?, responses::count);
+        => |request, _| (search::count(request)?, responses::count);
     ListFailuresRequest -> ListFailuresResponse, Read,
         POST "/v1/namespaces/{namespace}/tasks:failures"
         => |request, _| (search::failures(request)?, responses::failures);
@@ -181,8 +181,11 @@ operations! {
         GET "/v1/namespaces/{namespace}/queues/{queue}"
         => |request, _| (queues::get(&request)?, queues::queue);
     SetQueueRequest -> Queue, Manage,
-        PUT "/v1/namespaces/{namespace}/queues/{queue}" with rules
+        PUT "/v1/namespaces/{namespace}/queues/{queue}" with settings
         => |request, _| (queues::set(request)?, queues::queue);
+    UpdateQueueRequest -> Queue, Manage,
+        PATCH "/v1/namespaces/{namespace}/queues/{queue}" with settings
+        => |request, _| (queues::update(request)?, queues::queue);
     PauseQueueRequest -> Queue, Manage,
         POST "/v1/namespaces/{namespace}/queues/{queue}:pause"
         => |request, _| (queues::pause(&request.namespace, &request.queue, true)?, queues::queue);
@@ -198,6 +201,9 @@ operations! {
     SetGroupRequest -> Group, Manage,
         POST "/v1/namespaces/{namespace}/queues/{queue}/groups:set"
         => |request, _| (groups::set(&request)?, groups::group);
+    UpdateGroupRequest -> Group, Manage,
+        POST "/v1/namespaces/{namespace}/queues/{queue}/groups:update"
+        => |request, _| (groups::update(&request)?, groups::group);
     PauseGroupRequest -> Group, Manage,
         POST "/v1/namespaces/{namespace}/queues/{queue}/groups:pause"
         => |request, _| (groups::pause(&request)?, groups::group);
@@ -229,6 +235,12 @@ operations! {
     SetScheduleRequest -> Schedule, Manage,
         PUT "/v1/namespaces/{namespace}/schedules/{name}"
         => |request, context| schedules::set(request, context)?;
+    PauseScheduleRequest -> Schedule, Manage,
+        POST "/v1/namespaces/{namespace}/schedules/{name}:pause"
+        => |request, _| schedules::pause(request)?;
+    ResumeScheduleRequest -> Schedule, Manage,
+        POST "/v1/namespaces/{namespace}/schedules/{name}:resume"
+        => |request, _| schedules::resume(request)?;
     DeleteScheduleRequest -> DeleteScheduleResponse, Manage,
         DELETE "/v1/namespaces/{namespace}/schedules/{name}"
         => |request, _| schedules::delete(request)?;

@@ -1,15 +1,18 @@
 //! Handlers for queue settings, pause and delete.
 
+use prost::Name;
 use taskstore_wire::v1;
 
 use super::queue_name;
 use super::responses::expect_response;
 use crate::error::ApiResult;
+use crate::protocol;
 use limits::FINISHED_AGE_MS_MIN;
 use service::request::{Request, Response};
+use settings::period_of;
 use state::commands::{Command, ConfigureQueue, Outcome, SettingsChange};
-use state::model::Encoded;
-use state::validate::REQUEST;
+use state::model::{Encoded, Rejection, Settings, SettingsUpdate};
+use state::validate::{REQUEST, each};
 
 pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
     let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
@@ -17,10 +20,44 @@ pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
 }
 
 pub fn set(request: v1::SetQueueRequest) -> ApiResult<Request> {
-    let rules = request.rules.unwrap_or_default();
-    check(&rules)?;
-    let change = SettingsChange::Settings(Encoded(rules));
+    let settings = request.settings.unwrap_or_default();
+    check_retention(&settings)?;
+    settings.check().map_err(Rejection::SettingsConflict)?;
+    let change = SettingsChange::Settings(Encoded(settings));
     self::change(&request.namespace, &request.queue, change)
+}
+
+pub fn update(request: v1::UpdateQueueRequest) -> ApiResult<Request> {
+    let update = settings_update(request.settings, &request.reset)?;
+    check_retention(&update.set.0)?;
+    change(
+        &request.namespace,
+        &request.queue,
+        SettingsChange::Update(update),
+    )
+}
+
+pub fn settings_update<S: Settings + Name>(
+    set: Option<S>,
+    reset: &[String],
+) -> ApiResult<SettingsUpdate<S>> {
+    let schema = protocol::message(S::NAME);
+    let named = each("reset", reset, |at, name| {
+        let unknown = || at.invalid("", "must be the name of a setting");
+        schema.field(name).ok_or_else(unknown)
+    })?;
+    let periods = named
+        .iter()
+        .filter_map(|limit| schema.field(period_of(limit.name)?));
+    Ok(SettingsUpdate {
+        reset: named
+            .iter()
+            .copied()
+            .chain(periods)
+            .map(|field| field.number)
+            .collect(),
+        set: Encoded(set.unwrap_or_default()),
+    })
 }
 
 pub fn pause(namespace: &str, queue: &str, paused: bool) -> ApiResult<Request> {
@@ -45,26 +82,13 @@ pub fn change(namespace: &str, queue: &str, change: SettingsChange) -> ApiResult
     })))
 }
 
-fn check(rules: &v1::QueueRules) -> ApiResult<()> {
-    if rules.keep_ms != 0 && rules.keep_ms < FINISHED_AGE_MS_MIN {
+fn check_retention(settings: &v1::QueueSettings) -> ApiResult<()> {
+    if settings.retention_ms != 0 && settings.retention_ms < FINISHED_AGE_MS_MIN {
         let constraint = format!(
             "must be at least {FINISHED_AGE_MS_MIN}, so that a retried request still finds the result, got {}",
-            rules.keep_ms
+            settings.retention_ms
         );
-        return Err(REQUEST.invalid("keep_ms", constraint).into());
-    }
-    if rules.starts_per_ms != 0 && rules.starts_max == 0 {
-        let constraint = "is required with starts_per_ms";
-        return Err(REQUEST.invalid("starts_max", constraint).into());
-    }
-    if rules.group_starts_per_ms != 0 && rules.group_starts_max == 0 {
-        let constraint = "is required with group_starts_per_ms";
-        return Err(REQUEST.invalid("group_starts_max", constraint).into());
-    }
-    let first_ms = rules.retry_ms_first;
-    if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
-        let constraint = format!("must not exceed retry_ms_max ({} ms)", rules.retry_ms_max);
-        return Err(REQUEST.invalid("retry_ms_first", constraint).into());
+        return Err(REQUEST.invalid("retention_ms", constraint).into());
     }
     Ok(())
 }

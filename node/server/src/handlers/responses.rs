@@ -221,6 +221,7 @@ pub fn workflow(response: Response, query: &WorkflowQuery) -> ApiResult<v1::Work
         status: page.summary.status.into(),
         failing_step: page.summary.failing_step,
         failing_error: page.summary.failing_error,
+        revision: page.steps.revision,
     })
 }
 
@@ -250,9 +251,7 @@ pub fn failures(response: Response) -> ApiResult<v1::ListFailuresResponse> {
 }
 
 pub fn check_leases(response: Response) -> ApiResult<v1::CheckLeasesResponse> {
-    let ids = expect_response!(response, Response::EndedLeases(ids) => ids)?;
-    let ended = ids.iter().map(|id| id.to_text()).collect();
-    Ok(v1::CheckLeasesResponse { ended })
+    expect_response!(response, Response::CheckedLeases(checked) => checked)
 }
 
 pub fn queue_stats(response: Response) -> ApiResult<v1::QueueStatsResponse> {

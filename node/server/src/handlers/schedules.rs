@@ -90,7 +90,7 @@ pub fn set(
         request.paused_by.len(),
         SCHEDULE_PAUSED_BY_BYTES_MAX,
     )?;
-    let task = request.task.unwrap_or_default();
+    let (paused, task) = (request.paused(), request.task.unwrap_or_default());
     check_template(&task, context)?;
     let schedule = v1::Schedule {
         queue: request.queue,
@@ -98,8 +98,8 @@ pub fn set(
         time_zone: request.time_zone,
         every_ms: request.every_ms,
         task: Some(task),
-        paused: request.paused,
-        paused_by: if request.paused {
+        paused,
+        paused_by: if paused {
             request.paused_by
         } else {
             String::new()
@@ -113,18 +113,44 @@ pub fn set(
         definition: schedule.encode_to_vec().into(),
         next_ms: 0,
     };
-    Ok((change(ScheduleChange::Set(set)), move |response| {
+    let set = match request.paused {
+        Some(_) => ScheduleChange::Set(set),
+        None => ScheduleChange::Redefine(set),
+    };
+    Ok((change(set), schedule_in(request.namespace)))
+}
+
+pub fn pause(request: v1::PauseScheduleRequest) -> Prepared<impl MapResponse<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    let pause = ScheduleChange::Pause { namespace, name };
+    Ok((change(pause), schedule_in(request.namespace)))
+}
+
+pub fn resume(request: v1::ResumeScheduleRequest) -> Prepared<impl MapResponse<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    let resume = ScheduleChange::Resume {
+        namespace,
+        name,
+        revision: 0,
+        next_ms: 0,
+    };
+    Ok((change(resume), schedule_in(request.namespace)))
+}
+
+fn schedule_in(namespace: String) -> impl MapResponse<v1::Schedule> {
+    move |response| {
         let missing = || Problem::internal("the service returned no schedule");
         let row = changed(response)?.ok_or_else(missing)?;
-        Ok(to_proto(&request.namespace, &row))
-    }))
+        Ok(to_proto(&namespace, &row))
+    }
 }
 
 fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> {
     for (field, is_empty) in [
         ("id", task.id.is_empty()),
         ("not_before_ms", task.not_before_ms == 0),
-        ("start_by_ms", task.start_by_ms == 0),
+        ("delay_ms", task.delay_ms == 0),
+        ("expires_ms", task.expires_ms == 0),
         ("parent", task.parent.is_empty()),
         ("needs_success", !task.needs_success),
         ("cleanup", !task.cleanup),

@@ -1,6 +1,7 @@
 //! Converts lists, counts and actions to service requests. They share one filter.
 //!
-//! A request that older leaders understand goes to the leader. For any other, this member searches its own state.
+//! A plain list, or an action without search criteria, goes to the leader. For any other request,
+//! this member searches its own state.
 
 use taskstore_wire::v1;
 
@@ -9,9 +10,11 @@ use super::{create, local_read, page_size, page_token, responses, tasks};
 use crate::error::ApiResult;
 use service::request::{List, LocalRequest, Purpose, Request};
 use state::commands::{Action, Command, Target, TaskAction};
-use state::model::{Feature, Level, TaskState};
+use state::model::{Seen, TaskState};
 use state::query::{Criteria, Fingerprint, Search, Selection, TaskFilter};
-use state::validate::{Bounded, Fields, REQUEST, each};
+use state::validate::{Bounded, Fields, Invalid, REQUEST, each};
+
+const FILTER: Fields = Fields::Member("filter");
 
 pub fn list(request: v1::ListRequest) -> Prepared<impl MapResponse<v1::ListResponse>> {
     let filter = v1::Filter {
@@ -25,8 +28,7 @@ pub fn list(request: v1::ListRequest) -> Prepared<impl MapResponse<v1::ListRespo
         since_ms: request.since_ms,
         before_ms: request.before_ms,
         payload_contains: request.payload_contains,
-        finished_from_ms: 0,
-        finished_before_ms: 0,
+        ..v1::Filter::default()
     };
     let mut search = parse(&request.namespace, REQUEST, filter, &[])?;
     search.newest_first = request.newest_first;
@@ -64,13 +66,13 @@ pub fn list(request: v1::ListRequest) -> Prepared<impl MapResponse<v1::ListRespo
     Ok((read, move |response| responses::list(response, &search)))
 }
 
-pub fn count(request: v1::CountRequest, level: Level) -> ApiResult<Request> {
+pub fn count(request: v1::CountRequest) -> ApiResult<Request> {
     let action = (request.action != 0)
         .then(|| action(request.action))
         .transpose()?;
     let states = action.map_or(&[][..], default_states);
     let search = parse_member(&request.namespace, request.filter, states)?;
-    let action = action.map(|action| for_search(action, &search, level));
+    let action = action.map(|action| for_search(action, &search));
     Ok(local(search, Purpose::Count(action), None))
 }
 
@@ -82,11 +84,20 @@ pub fn failures(request: v1::ListFailuresRequest) -> ApiResult<Request> {
 
 pub fn act_on_one(namespace: &str, id: &str, action: Action) -> ApiResult<Request> {
     let id = REQUEST.task_id("id", id)?;
-    act_on(namespace, Target::Ids(vec![id]), action)
+    act_on(namespace, Target::Ids(vec![id]), action, None)
 }
 
-pub fn act(request: v1::ActRequest, level: Level) -> ApiResult<Request> {
+pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
     let mut action = action(request.action)?;
+    if request.max_revision.is_none() && request.max_lease_token.is_some() {
+        return Err(REQUEST
+            .invalid("max_lease_token", "requires max_revision")
+            .into());
+    }
+    let seen = request.max_revision.map(|revision| Seen {
+        revision,
+        lease_token: request.max_lease_token.unwrap_or(0),
+    });
     let target = match request.filter {
         None if request.ids.is_empty() && !request.workflow.is_empty() => {
             Target::Workflow(REQUEST.task_id("workflow", &request.workflow)?)
@@ -99,9 +110,13 @@ pub fn act(request: v1::ActRequest, level: Level) -> ApiResult<Request> {
             let constraint = "cannot be combined with filter";
             return Err(REQUEST.invalid("ids", constraint).into());
         }
-        Some(_) => {
-            let search = parse_member(&request.namespace, request.filter, default_states(action))?;
-            action = for_search(action, &search, level);
+        Some(ref filter) => {
+            let confirmed = check_scope(filter, action);
+            let mut search =
+                parse_member(&request.namespace, request.filter, default_states(action))?;
+            confirmed?;
+            action = for_search(action, &search);
+            search.criteria.seen = seen;
             if search.criteria != Criteria::default() {
                 return Ok(local(search, Purpose::Act(action), None));
             }
@@ -112,14 +127,47 @@ pub fn act(request: v1::ActRequest, level: Level) -> ApiResult<Request> {
         }
         None => Target::Ids(each("ids", &request.ids, |at, id| at.task_id("", id))?),
     };
-    act_on(&request.namespace, target, action)
+    act_on(&request.namespace, target, action, seen)
 }
 
-fn act_on(namespace: &str, target: Target, action: Action) -> ApiResult<Request> {
+/// Requires `all` for an action that is probably wider than intended.
+fn check_scope(filter: &v1::Filter, action: Action) -> Result<(), Invalid> {
+    let whole_queue = v1::Filter {
+        queue: filter.queue.clone(),
+        ..v1::Filter::default()
+    };
+    let is_by_age = filter.since_ms.or(filter.before_ms).is_some();
+    let has_states = !filter.states.is_empty()
+        || filter.error.is_some()
+        || filter.fingerprint.is_some()
+        || filter
+            .finished_from_ms
+            .or(filter.finished_before_ms)
+            .is_some();
+    let constraint = match action {
+        _ if filter.all => return Ok(()),
+        Action::Cancel | Action::Delete if *filter == whole_queue => {
+            "is required to cancel or delete every task of a queue"
+        }
+        Action::Delete if is_by_age && !has_states => {
+            "or states is required to delete by age, which would include unfinished tasks"
+        }
+        _ => return Ok(()),
+    };
+    Err(FILTER.invalid("all", constraint))
+}
+
+fn act_on(
+    namespace: &str,
+    target: Target,
+    action: Action,
+    seen: Option<Seen>,
+) -> ApiResult<Request> {
     Ok(Request::Write(Command::Act(TaskAction {
         namespace: REQUEST.name("namespace", namespace)?,
         target,
         action,
+        seen,
     })))
 }
 
@@ -145,10 +193,15 @@ fn action(number: i32) -> ApiResult<Action> {
 
 /// A delete by state, time and kind is routine. One by state and label or group may be the erasure of a customer, but
 /// not of work in progress. Any other may be an erasure that must leave nothing behind.
-fn for_search(action: Action, search: &Search, level: Level) -> Action {
+///
+/// A retry runs an expired task only if it names the task's error.
+fn for_search(action: Action, search: &Search) -> Action {
     let Search {
         filter, criteria, ..
     } = search;
+    if action == Action::Run && !criteria.has_error() {
+        return Action::RunUnexpired;
+    }
     let by_time_and_group = Criteria {
         since_ms: criteria.since_ms,
         before_ms: criteria.before_ms,
@@ -161,8 +214,8 @@ fn for_search(action: Action, search: &Search, level: Level) -> Action {
     let has_states = !filter.selection.states.is_empty();
     let has_owner = !(filter.selection.labels.is_empty() && criteria.group.is_empty());
     match has_owner {
-        false if has_states || filter.kind.is_empty() => Action::routine_delete(level),
-        true if has_states && level.has(Feature::WorkflowActions) => Action::Purge,
+        false if has_states || filter.kind.is_empty() => Action::Prune,
+        true if has_states => Action::Purge,
         _ => Action::Delete,
     }
 }
@@ -170,7 +223,7 @@ fn for_search(action: Action, search: &Search, level: Level) -> Action {
 /// A bulk retry selects only dead letters, because making every scheduled task due cannot be undone.
 fn default_states(action: Action) -> &'static [TaskState] {
     match action {
-        Action::Run => &[TaskState::Discarded],
+        Action::Run | Action::RunUnexpired => &[TaskState::Discarded],
         Action::Cancel | Action::Delete | Action::Prune | Action::Purge => &[],
     }
 }
@@ -180,10 +233,9 @@ fn parse_member(
     filter: Option<v1::Filter>,
     default_states: &[TaskState],
 ) -> ApiResult<Search> {
-    let at = Fields::Member("filter");
     let filter = filter.ok_or_else(|| REQUEST.invalid("filter", "is required"))?;
-    filter.check(at)?;
-    parse(namespace, at, filter, default_states)
+    filter.check(FILTER)?;
+    parse(namespace, FILTER, filter, default_states)
 }
 
 fn parse(
@@ -197,22 +249,23 @@ fn parse(
         at.name("queue", &filter.queue)?,
     );
     create::labels(at, &filter.labels)?;
-    at.filter_time_ms("since_ms", filter.since_ms)?;
-    at.filter_time_ms("before_ms", filter.before_ms)?;
-    at.filter_time_ms("finished_from_ms", filter.finished_from_ms)?;
-    at.filter_time_ms("finished_before_ms", filter.finished_before_ms)?;
-    let fingerprint = Fingerprint::parse(&filter.fingerprint);
-    if fingerprint.is_none() && !filter.fingerprint.is_empty() {
+    at.filter_time_ms("since_ms", filter.since_ms())?;
+    at.filter_time_ms("before_ms", filter.before_ms())?;
+    at.filter_time_ms("finished_from_ms", filter.finished_from_ms())?;
+    at.filter_time_ms("finished_before_ms", filter.finished_before_ms())?;
+    let fingerprint = Fingerprint::parse(filter.fingerprint());
+    if fingerprint.is_none() && filter.fingerprint.is_some() {
         let constraint = "must be that of a failure cause, which starts with 12 hexadecimal digits";
         return Err(at.invalid("fingerprint", constraint).into());
     }
     let criteria = Criteria {
-        group: filter.group,
-        error: filter.error.to_ascii_lowercase(),
+        group: filter.group().to_owned(),
+        error: filter.error().to_ascii_lowercase(),
         fingerprint,
-        since_ms: filter.since_ms,
-        before_ms: filter.before_ms,
-        payload: filter.payload_contains.to_ascii_lowercase(),
+        since_ms: filter.since_ms(),
+        before_ms: filter.before_ms(),
+        payload: filter.payload_contains().to_ascii_lowercase(),
+        seen: None,
     };
     let states = match &filter.states[..] {
         // A task keeps its error while it runs again, and after it has succeeded.
@@ -222,17 +275,16 @@ fn parse(
     };
     let filter = TaskFilter {
         queue,
+        kind: filter.kind().to_owned(),
+        // Unfinished tasks have a finish time of 0, and must not match.
+        finished_from_ms: filter
+            .finished_from_ms
+            .unwrap_or(filter.finished_before_ms.is_some().into()),
+        finished_before_ms: filter.finished_before_ms(),
         selection: Selection {
             states,
             labels: filter.labels,
         },
-        kind: filter.kind,
-        // Unfinished tasks have a finish time of 0, and must not match.
-        finished_from_ms: match filter.finished_before_ms {
-            0 => filter.finished_from_ms,
-            _ => filter.finished_from_ms.max(1),
-        },
-        finished_before_ms: filter.finished_before_ms,
         after_seq: 0,
     };
     Ok(Search {

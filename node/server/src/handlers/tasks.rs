@@ -17,8 +17,8 @@ pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
     let claim = Claim {
         namespace,
         queues: each("queues", &request.queues, |at, queue| at.name("", queue))?,
-        tasks_max: or_default(request.tasks_max, 1),
-        bytes_max: or_default(request.bytes_max, CLAIM_BYTES_MAX),
+        max_tasks: or_default(request.max_tasks, 1),
+        max_bytes: or_default(request.max_bytes, CLAIM_BYTES_MAX),
         lease_ms: request.lease_ms,
         claim_id: or_new_id(request.claim_id),
         worker: request.worker,
@@ -50,7 +50,7 @@ pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
     }
 }
 
-/// Only record leases need `WriteEach`, which older leaders do not know.
+/// The leader reports the outcome of a record lease's extension only for `WriteEach`.
 pub fn one_change(command: Command) -> Request {
     match command {
         Command::Write(_) => Request::WriteEach(vec![command]),

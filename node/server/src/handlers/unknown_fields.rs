@@ -39,7 +39,7 @@ impl RawTask {
 
 /// Whether a message can contain new tasks, queue settings or a filter.
 pub fn needs_scan(message: &Message) -> bool {
-    [v1::NewTask::NAME, v1::QueueRules::NAME, v1::Filter::NAME].contains(&message.name)
+    [v1::NewTask::NAME, v1::QueueSettings::NAME, v1::Filter::NAME].contains(&message.name)
         || messages_in(message).any(|(_, inner)| needs_scan(inner))
 }
 
@@ -62,8 +62,8 @@ fn scan(
         found[position].add(encoded);
         return Ok(());
     }
-    if message.name == v1::QueueRules::NAME {
-        return reject_unknown("rules", message, fields(encoded));
+    if message.name == v1::QueueSettings::NAME {
+        return reject_unknown("settings", message, fields(encoded));
     }
     if message.name == v1::Filter::NAME {
         return reject_unknown("filter", message, fields(encoded));

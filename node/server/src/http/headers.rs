@@ -1,8 +1,7 @@
 //! HTTP headers that modify a request: idempotency keys, preconditions and preferences.
 
-use http::header::{ACCEPT, CONTENT_ENCODING, IF_MATCH, IF_NONE_MATCH, USER_AGENT};
+use http::header::{ACCEPT, CONTENT_ENCODING, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue};
-use taskstore_wire::INCARNATION_HEADER;
 
 use crate::error::{ApiResult, Problem};
 use crate::grpc::{IDEMPOTENCY_KEY, reject_idempotency_key};
@@ -33,27 +32,26 @@ pub fn reject_unsupported(of: &Message, headers: &HeaderMap) -> ApiResult<()> {
     }
 }
 
-/// Reads the `handling` preference of RFC 7240.
-///
-/// The clients of feature level 7 split a large batch, and drop the results of its earlier requests if a later one
-/// fails. They send no version, so they are recognized by sending back the incarnation without a user agent of their own.
+/// Returns the value of the `handling` preference of RFC 7240.
+pub fn handling_preference(headers: &HeaderMap) -> Option<String> {
+    let lists = headers.get_all("prefer").iter();
+    let mut preferences = lists
+        .flat_map(HeaderValue::to_str)
+        .flat_map(|it| it.split(','));
+    preferences.find_map(|it| {
+        Some(
+            it.trim()
+                .to_lowercase()
+                .strip_prefix("handling=")?
+                .to_owned(),
+        )
+    })
+}
+
 pub fn handling(headers: &HeaderMap) -> Handling {
-    let prefers = |wanted| {
-        let lists = headers
-            .get_all("prefer")
-            .iter()
-            .filter_map(|it| it.to_str().ok());
-        lists
-            .flat_map(|it| it.split(','))
-            .any(|it| it.trim().eq_ignore_ascii_case(wanted))
-    };
-    let is_earlier_client = headers.contains_key(INCARNATION_HEADER)
-        && headers
-            .get(USER_AGENT)
-            .is_none_or(|it| it.as_bytes().starts_with(b"Go-http-client/"));
-    match prefers("handling=lenient") || is_earlier_client && !prefers("handling=strict") {
-        true => Handling::Lenient,
-        false => Handling::Strict,
+    match handling_preference(headers).as_deref() {
+        Some("lenient") => Handling::Lenient,
+        _ => Handling::Strict,
     }
 }
 

@@ -1,11 +1,11 @@
 //! The HTTP/JSON API. The path, query, headers and body are encoded as the same protobuf request that gRPC carries.
 
+mod api_version;
 mod headers;
 mod openapi;
 mod problem;
 pub mod routes;
 pub(crate) mod session;
-mod spelling;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, ETAG};
@@ -53,7 +53,8 @@ pub(crate) async fn serve(
         params,
     } = matched?;
     headers::reject_unsupported(operation.request, &head.headers)?;
-    let query = query(head.uri.query().unwrap_or_default())?;
+    let mut query = query(head.uri.query().unwrap_or_default())?;
+    api_version::check(&head, &mut query, operation.response)?;
     let body = body?;
     let mut message = match route.content(operation) {
         Content::Query => json::read_parameters(operation.request, &params, &query)?,
@@ -79,11 +80,10 @@ pub(crate) async fn serve(
     let for_batch = (operation.name == "create_batch")
         .then(|| Box::new(dispatcher.with_handling(headers::handling(&head.headers))));
     let dispatcher = for_batch.as_deref().unwrap_or(dispatcher);
-    let response = (operation.serve)(dispatcher, message.into(), deadline).await;
     let EncodedResponse {
         bytes: encoded,
         permit: _permit,
-    } = response.map_err(|problem| spelling::as_sent(problem, operation.request, &body))?;
+    } = (operation.serve)(dispatcher, message.into(), deadline).await?;
     if offers_protobuf(operation) && headers::prefers_protobuf(&head.headers) {
         return Ok(respond(StatusCode::OK, headers::PROTOBUF, encoded.into()));
     }

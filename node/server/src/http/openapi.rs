@@ -24,10 +24,8 @@ const OPTIONAL_ENUMS: [(&str, &str); 3] = [
 
 pub static DOCUMENT: LazyLock<String> = LazyLock::new(|| document().to_string());
 
-/// Requests share the schemas of settings, so a new setting must not be required.
-fn is_later_setting(of: &Message, field: &Field) -> bool {
-    of.name == "QueueRules" && field.number > 13 || of.name == "GroupLimits"
-}
+/// Requests share the schemas of these, so none of their fields is required.
+const SETTINGS: [&str; 2] = ["GroupSettings", "QueueSettings"];
 
 fn document() -> Value {
     let mut schemas = Schemas(Map::new());
@@ -214,7 +212,7 @@ impl Schemas {
                 // A lease must be fully identified.
                 (Direction::Request { .. }, _) => field.within.is_some() && !is_leased,
                 (Direction::Response, Kind::Bytes { .. }) => false,
-                (Direction::Response, _) if is_later_setting(of, field) => false,
+                (Direction::Response, _) if SETTINGS.contains(&of.name) => false,
                 (Direction::Response, Kind::Name(_)) => {
                     !OPTIONAL_ENUMS.contains(&(of.name, field.name))
                 }
@@ -223,13 +221,6 @@ impl Schemas {
             properties.insert(field.name.to_owned(), self.value(field, direction));
             if is_required {
                 required.push(field.name);
-            }
-            if let Some(standard) = field.aliases.first() {
-                let mut alias = self.value(field, direction);
-                alias["writeOnly"] = true.into();
-                let about = format!("The standard name of `{}`. Set only one.", field.name);
-                describe(&mut alias, &about);
-                properties.insert(standard.to_string(), alias);
             }
             if let Kind::Bytes { plain } = &field.kind {
                 let about = format!(

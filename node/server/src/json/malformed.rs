@@ -1,4 +1,4 @@
-//! Repairs lone surrogates, and explains why a body is not valid JSON.
+//! Repairs lone surrogates, and says where a body is not valid JSON.
 
 use crate::error::Problem;
 
@@ -33,34 +33,11 @@ fn unit(json: &[u8], at: usize) -> Option<u16> {
 }
 
 /// `path` locates the offending field.
-pub fn problem(path: &str, error: &serde_json::Error, json: &[u8]) -> Problem {
+pub fn problem(path: &str, error: &serde_json::Error) -> Problem {
     // "?" in the path stands for a key that could not be parsed.
     let is_known = path != "." && !path.contains('?');
     let field = if is_known { path } else { "body" };
-    let cause = match error.is_data() {
-        true => None,
-        false => cause(json, error.line(), error.column()),
-    };
-    let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
-    Problem::field(field, format!("is malformed: {error}{cause}"))
-}
-
-/// Guesses the cause of a syntax error. The parser already explains trailing commas.
-fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
-    let marks: [&[u8]; 3] = [b"\xff\xfe", b"\xfe\xff", b"\0"];
-    if marks.iter().any(|mark| json.starts_with(mark)) || json.get(1) == Some(&0) {
-        return Some("the body looks like UTF-16 but must be UTF-8");
-    }
-    let line = json
-        .split(|byte| *byte == b'\n')
-        .nth(line.checked_sub(1)?)?;
-    // The parser stops at or just after the offending byte.
-    let rest = &line[column.saturating_sub(1).min(line.len())..];
-    match rest.first()? {
-        b'/' | b'#' => Some("JSON does not allow comments"),
-        b'\'' => Some("JSON strings need double quotes"),
-        _ => None,
-    }
+    Problem::field(field, format!("is malformed: {error}"))
 }
 
 #[cfg(test)]

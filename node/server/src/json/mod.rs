@@ -2,6 +2,7 @@
 //! so both protocols have the same semantics.
 
 mod malformed;
+mod merge_patch;
 mod read;
 mod scalar;
 mod transcoder;
@@ -125,7 +126,6 @@ mod tests {
     const BY: Field = Field {
         name: "by",
         camel_name: "by",
-        aliases: &[],
         about: "",
         number: 1,
         within: None,
@@ -133,6 +133,7 @@ mod tests {
         is_list: false,
         is_optional: false,
         is_required: false,
+        rejects_empty: false,
         bounds: &[],
     };
 

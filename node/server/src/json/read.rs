@@ -12,11 +12,13 @@ use serde_json::value::RawValue;
 
 use super::check_portable;
 use super::malformed::{self, BYTE_ORDER_MARK, replace_lone_surrogates};
+use super::merge_patch::append_resets;
 use super::scalar::Scalar;
 use super::wire::{Value, put};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use limits::BATCH_ITEMS_MAX;
+use state::validate::NOT_EMPTY;
 
 /// The fields set by the path. Every nested message with such a field gets the value, and the body must not set it.
 pub type PathParams = [(&'static str, String)];
@@ -30,9 +32,20 @@ pub fn read(
 ) -> ApiResult<Vec<u8>> {
     let json = json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json);
     let json = if json.is_empty() { b"{}" } else { json };
-    let Some(field) = body.and_then(|body| schema.field(body)) else {
-        return object(schema, params, json);
+    let mut message = match body.and_then(|body| schema.field(body)) {
+        Some(field) => in_field(schema, field, params, json)?,
+        None => object(schema, params, json)?,
     };
+    append_resets(schema, body, json, &mut message)?;
+    Ok(message)
+}
+
+fn in_field(
+    schema: &Message,
+    field: &Field,
+    params: &PathParams,
+    json: &[u8],
+) -> ApiResult<Vec<u8>> {
     let Kind::Message(index) = field.kind else {
         panic!(
             "the body is the field {}, which is not a message",
@@ -127,7 +140,7 @@ fn parse(schema: &'static Message, params: &PathParams, json: &[u8]) -> ApiResul
     let tracked = serde_path_to_error::Deserializer::new(&mut reader, &mut track);
     match message.deserialize(tracked).and_then(|()| reader.end()) {
         Ok(()) => Ok(out),
-        Err(error) => Err(malformed::problem(&track.path().to_string(), &error, json)),
+        Err(error) => Err(malformed::problem(&track.path().to_string(), &error)),
     }
 }
 
@@ -177,12 +190,9 @@ impl<'de> Visitor<'de> for Object<'_> {
                 continue;
             }
             if given.iter().any(|before| std::ptr::eq(*before, field)) {
-                let hint = match (&field.kind, field.aliases.first()) {
-                    (Kind::Bytes { .. }, _) if has_alternative => {
-                        ": set either it or its JSON form".to_owned()
-                    }
-                    (_, Some(standard)) => format!(": set either it or {standard}"),
-                    _ => String::new(),
+                let hint = match field.kind {
+                    Kind::Bytes { .. } if has_alternative => ": set either it or its JSON form",
+                    _ => "",
                 };
                 return Err(A::Error::custom(format!(
                     "{} is given twice{hint}",
@@ -210,7 +220,7 @@ impl<'de> Visitor<'de> for Object<'_> {
 fn names_of(schema: &Message) -> String {
     let mut names = Vec::new();
     for field in schema.fields {
-        names.push(*field.aliases.first().unwrap_or(&field.name));
+        names.push(field.name);
         if let Kind::Bytes { plain } = field.kind {
             names.push(plain);
         }
@@ -308,8 +318,11 @@ impl<'de> Visitor<'de> for Optional<'_> {
         f.write_str("a value or null")
     }
 
-    fn visit_none<E>(self) -> Result<bool, E> {
-        Ok(false)
+    fn visit_none<E: Error>(self) -> Result<bool, E> {
+        match self.0.field.rejects_empty {
+            true => Err(E::custom(NOT_EMPTY)),
+            false => Ok(false),
+        }
     }
 
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<bool, D::Error> {
@@ -360,10 +373,13 @@ impl<'de> Visitor<'de> for Item<'_> {
     /// once decoded.
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         let Item { field, params, out } = self;
-        for _ in 0..=BATCH_ITEMS_MAX {
-            let item = Item { field, params, out };
-            if items.next_element_seed(item)?.is_none() {
-                return Ok(());
+        for count in 0..=BATCH_ITEMS_MAX {
+            match items.next_element_seed(Item { field, params, out })? {
+                Some(()) => {}
+                None if count == 0 && field.rejects_empty => {
+                    return Err(A::Error::custom(NOT_EMPTY));
+                }
+                None => return Ok(()),
             }
         }
         while items.next_element::<IgnoredAny>()?.is_some() {}

@@ -60,7 +60,9 @@ impl Serialize for JsonMessage<'_> {
         let mut object = serializer.serialize_map(None)?;
         for field in self.of.fields {
             if field.is_list {
-                object.serialize_entry(field.name, &Items { of, field })?;
+                if !field.rejects_empty || self.values(field).next().is_some() {
+                    object.serialize_entry(field.name, &Items { of, field })?;
+                }
                 continue;
             }
             let value = self.values(field).last();
@@ -168,8 +170,7 @@ mod tests {
         };
         let expected = json!({
             "namespace": "", "queue": "", "states": ["RUNNING", "AVAILABLE", 99],
-            "page_size": 7, "page_token": "", "labels": [], "kind": "", "group": "", "error": "",
-            "fingerprint": "", "since_ms": 0, "before_ms": 0, "newest_first": false, "payload_contains": "",
+            "page_size": 7, "page_token": "", "newest_first": false,
         });
         assert_eq!(to_json("ListRequest", list.encode_to_vec()), expected);
         // Releasing a record lease returns no task state.

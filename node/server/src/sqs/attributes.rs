@@ -18,8 +18,8 @@ pub const FIFO: &str = "FifoQueue";
 pub const BY_CONTENT: &str = "ContentBasedDeduplication";
 pub const SCOPE: &str = "DeduplicationScope";
 pub const REDRIVE: &str = "RedrivePolicy";
-/// Stored and reported, but without effect: encryption at rest is up to the volume.
-pub const SSE: &str = "SqsManagedSseEnabled";
+/// Accepted because tools set it by default, but reported as `false`: encryption at rest is up to the volume.
+const SSE: &str = "SqsManagedSseEnabled";
 
 /// Name, default, minimum and maximum.
 const NUMBERS: [(&str, u64, u64, u64); 5] = [
@@ -90,8 +90,8 @@ fn check(name: &str, mut value: String) -> SqsResult<Option<String>> {
         };
     }
     match (name, &*value) {
-        (FIFO | SSE, "true") => Ok(Some(value)),
-        (FIFO, "false") | (SSE, "" | "false") | (REDRIVE, "" | "{}") => Ok(None),
+        (FIFO, "true") => Ok(Some(value)),
+        (FIFO, "false") | (SSE, "" | "false" | "true") | (REDRIVE, "" | "{}") => Ok(None),
         (FIFO | SSE, _) => invalid(),
         (REDRIVE, policy) => Ok(Some(redrive(policy)?)),
         _ => Err(unknown(name)),
@@ -174,9 +174,17 @@ pub fn all(attributes: &Attributes) -> Attributes {
     defaults.chain(attributes.clone()).collect()
 }
 
+/// Returns the attributes that are in force. Messages expire only if a retention period was set.
+pub fn reported(attributes: &Attributes) -> Attributes {
+    let mut reported = all(attributes);
+    reported.retain(|name, _| name != RETENTION || attributes.contains_key(name));
+    reported.insert(SSE.into(), "false".into());
+    reported
+}
+
 /// Whether the name is that of a valid attribute that may be unset.
 pub fn is_known(name: &str) -> bool {
-    [FIFO, REDRIVE, SSE].contains(&name)
+    [FIFO, REDRIVE, RETENTION].contains(&name)
         || FIFO_ONLY.iter().any(|one| one.0 == name)
         || UNSUPPORTED.contains(&name)
 }

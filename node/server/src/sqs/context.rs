@@ -12,7 +12,7 @@ use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use limits::CLAIM_CLAIM_ID_BYTES_MAX;
 use state::model::sqs::WORKER_PREFIX;
-use state::model::{Permission, Scope};
+use state::model::{Level, Permission, Scope};
 
 const NAMESPACE: &str = "default";
 /// The account id of the default namespace in responses. Clients expect twelve digits.
@@ -81,6 +81,10 @@ impl<'a> Context<'a> {
             deadline: Deadline::new(None),
             ..self.clone()
         }
+    }
+
+    pub fn feature_level(&self) -> Level {
+        self.dispatcher.feature_level()
     }
 
     pub fn authorize(&self, permission: Permission, location: &QueueRef) -> ApiResult<()> {
@@ -213,9 +217,9 @@ fn region(authorization: &str) -> Option<&str> {
     credential.split('/').nth(2)
 }
 
-/// Whether the account is numeric or empty, and so names no namespace.
+/// Whether the account is empty or an AWS account id, and so names no namespace. Another number may be a tenant's.
 pub fn is_account_id(account: &str) -> bool {
-    account.bytes().all(|byte| byte.is_ascii_digit())
+    [0, ACCOUNT.len()].contains(&account.len()) && account.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn namespace(account: &str) -> &str {
@@ -249,6 +253,7 @@ mod tests {
             ("https://demo:7400/shop/mail", "shop", "mail"),
             ("http://localhost:4566/000000000000/mail", "default", "mail"),
             ("https://proxy/sqs/shop/mail/", "shop", "mail"),
+            ("http://localhost:7400/1042/mail", "1042", "mail"),
             ("mail", "shop", "mail"),
             ("http://nowhere", "shop", ""),
         ] {

@@ -42,7 +42,7 @@ impl History<'_> {
 
 /// Counts only the receives from the task's own queue.
 pub fn receive_count(task: &v1::Task) -> u32 {
-    task.attempts + task.abandonments
+    task.attempts + task.lease_expirations
 }
 
 fn labels(task: &v1::Task, source: &QueueRef) -> Vec<String> {
@@ -74,13 +74,7 @@ pub async fn move_all(
             labels: labels(&task, &queue.location),
             ..copy(&task)
         };
-        match transfer(ctx, queue, &task, target, labelled).await {
-            // Labels need feature level 5.
-            Err(problem) if problem.reason == Reason::FeatureNotActive => {
-                transfer(ctx, queue, &task, target, copy(&task)).await?
-            }
-            moved => moved?,
-        };
+        transfer(ctx, queue, &task, target, labelled).await?;
     }
     Ok(())
 }

@@ -87,7 +87,7 @@ impl Mover {
         let claim = v1::ClaimRequest {
             namespace: self.source.location.namespace.clone(),
             queues: vec![self.source.location.queue.clone()],
-            tasks_max: left.min(batch.into()) as u32,
+            max_tasks: left.min(batch.into()) as u32,
             lease_ms: LEASE_MS,
             // After a failover, this returns the messages that an unanswered call has left leased.
             claim_id: self.task.mover.clone(),

@@ -11,8 +11,10 @@ use super::context::{Context, QueueRef, is_account_id};
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, sources, update, write};
 use crate::error::ApiResult;
+use crate::handlers::or_default;
 use limits::{ATTEMPTS_MAX, PAGE_SIZE_MAX};
 use service::clock::now_ms;
+use state::model::Feature;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -53,8 +55,7 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
         if let Some(known) = read(ctx, &location, None).await? {
             let current = attributes::all(&known.settings.attributes);
             let differs = |&(name, value): &(&String, &Option<String>)| {
-                // On AWS it is on by default, so naming it is no conflict.
-                name != attributes::SSE && value.is_some() && current.get(name) != value.as_ref()
+                value.is_some() && current.get(name) != value.as_ref()
             };
             return match given.iter().find(differs) {
                 Some((name, _)) => Err(SqsError::new(
@@ -122,33 +123,36 @@ pub async fn check_redrive(
     ))
 }
 
-/// Makes unfinished tasks retry without backoff, as in SQS. Existing queue settings are kept.
+/// Makes a FIFO queue ordered. Until the store redelivers by the rules of SQS, settings come as close as they can.
 async fn apply_sqs_defaults(
     ctx: &Context<'_>,
     location: &QueueRef,
     is_fifo: bool,
 ) -> ApiResult<()> {
     let (namespace, queue) = (location.namespace.clone(), location.queue.clone());
-    let get = v1::GetQueueRequest {
-        namespace: namespace.clone(),
-        queue: queue.clone(),
+    let mut settings = v1::QueueSettings {
+        ordered: is_fifo,
+        ..v1::QueueSettings::default()
     };
-    let mut rules = ctx.call(get).await?.rules.unwrap_or_default();
-    for max in [&mut rules.attempts_max, &mut rules.crashes_max] {
-        if *max == 0 {
-            *max = ATTEMPTS_MAX;
+    if !ctx.feature_level().has(Feature::SqsRedelivery) {
+        let get = v1::GetQueueRequest {
+            namespace: namespace.clone(),
+            queue: queue.clone(),
+        };
+        let own = ctx.call(get).await?.settings.unwrap_or_default();
+        settings.max_attempts = or_default(own.max_attempts, ATTEMPTS_MAX);
+        settings.max_lease_expirations = or_default(own.max_lease_expirations, ATTEMPTS_MAX);
+        if (own.backoff_initial_ms, own.backoff_max_ms) == (0, 0) {
+            (settings.backoff_initial_ms, settings.backoff_max_ms) = (1, 1);
         }
     }
-    if (rules.retry_ms_first, rules.retry_ms_max) == (0, 0) {
-        (rules.retry_ms_first, rules.retry_ms_max) = (1, 1);
-    }
-    rules.ordered |= is_fifo;
-    let set = v1::SetQueueRequest {
+    let update = v1::UpdateQueueRequest {
         namespace,
         queue,
-        rules: Some(rules),
+        settings: Some(settings),
+        reset: Vec::new(),
     };
-    ctx.call(set).await.map(drop)
+    ctx.call(update).await.map(drop)
 }
 
 #[derive(Deserialize)]
@@ -273,6 +277,7 @@ pub async fn purge(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty>
             namespace: location.namespace.clone(),
             filter: Some(v1::Filter {
                 queue: location.queue.clone(),
+                all: true,
                 ..v1::Filter::default()
             }),
             action: v1::Action::Delete.into(),

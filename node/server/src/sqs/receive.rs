@@ -106,7 +106,7 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
     let claim = v1::ClaimRequest {
         namespace: queue.location.namespace.clone(),
         queues: vec![queue.location.queue.clone()],
-        tasks_max: max as u32,
+        max_tasks: max as u32,
         wait_ms: wait * 1_000,
         lease_ms: match visibility {
             0 => SHORT_LEASE_MS,

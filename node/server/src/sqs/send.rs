@@ -268,7 +268,7 @@ pub fn scheduled(queue: &Queue, task: v1::NewTask, delay_seconds: u64) -> v1::Ne
     v1::NewTask {
         not_before_ms: after(delay_seconds),
         // Messages expire only if `MessageRetentionPeriod` was set explicitly.
-        start_by_ms: queue
+        expires_ms: queue
             .explicit(RETENTION)
             .map_or(0, |_| after(queue.number(RETENTION))),
         ..task

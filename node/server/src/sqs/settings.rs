@@ -54,9 +54,9 @@ pub async fn get_attributes(
         min_revision: None,
     };
     let stats = ctx.call(stats).await?;
-    let mut all = attributes::all(&queue.settings.attributes);
+    let mut all = attributes::reported(&queue.settings.attributes);
     all.insert("QueueArn".into(), ctx.address.arn(&queue.location));
-    // A requeued message is `RETRYABLE` for a millisecond.
+    // Below feature level 11, a requeued message is `RETRYABLE` for a millisecond.
     let visible = stats.available + stats.retryable;
     for (name, number) in [
         ("ApproximateNumberOfMessages", visible),

@@ -1,7 +1,7 @@
 // The charts of a view, for the last minutes or the last day.
 
 /** @import { Content, ListedQueue, Query, Sample } from "./types.js" */
-import { getPage } from "./api.js";
+import { listQueues } from "./api.js";
 import { dayCharts, recentCharts } from "./charts.js";
 import { footnote, toggleButton } from "./components.js";
 import { h } from "./dom.js";
@@ -16,12 +16,12 @@ export function chartPanel() {
   /** @type {{ key: string, time: number, histories: Sample[][] } | undefined} */
   let day;
 
-  /** @type {(query: Query, isShown?: (queue: ListedQueue) => boolean) => Promise<void>} */
-  async function load(query, isShown = () => true) {
-    const key = JSON.stringify(query);
+  /** @type {(queries: Query[], isShown?: (queue: ListedQueue) => boolean) => Promise<void>} */
+  async function load(queries, isShown = () => true) {
+    const key = JSON.stringify(queries);
     // A day of many queues takes megabytes.
     if (!showsDay || (day?.key === key && Date.now() - day.time < MINUTE_MS)) return;
-    const { items } = await getPage("", "queues", { ...query, day: true });
+    const { items } = await listQueues(queries, { day: true });
     day = { key, time: Date.now(), histories: items.filter(isShown).map(wholeHistory) };
   }
 

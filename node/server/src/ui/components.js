@@ -3,6 +3,7 @@
 /** @import { Attributes, Column, Content, Handler, QueueId, Task } from "./types.js" */
 import { h } from "./dom.js";
 import { MINUTE_MS, age, decodeText, indentJson, number, plural, queueName } from "./format.js";
+import { goTo } from "./live.js";
 import { action } from "./messages.js";
 import { viewUrl } from "./urls.js";
 import { shownState } from "./workflow/steps.js";
@@ -44,11 +45,17 @@ export const breadcrumb = (...content) => h("p", { class: "breadcrumb" }, conten
 /** @type {(...text: Content[]) => Content} */
 export const footnote = (...text) => h("p", { class: "footnote" }, text);
 
-/** @type {(ms: number) => Content} */
-export function timestamp(ms) {
+/** @type {(items: string) => Content} */
+export const partialNote = (items) => footnote(`Your permissions may hide some ${items}.`);
+
+/** @type {(...text: Content[]) => Content} */
+export const notFound = (...text) => h("p", { id: "not-found", class: "card", "data-key": "not-found" }, text);
+
+/** @type {(ms: number, withZone?: boolean) => Content} */
+export function timestamp(ms, withZone = false) {
   const date = new Date(ms);
   if (Number.isNaN(date.getTime())) return `${number(ms)} ms after 1970`;
-  const text = date.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+  const text = date.toLocaleString(undefined, { dateStyle: "medium", timeStyle: withZone ? "long" : "medium" });
   return h("time", { datetime: date.toISOString() }, text);
 }
 
@@ -65,11 +72,20 @@ export function button(label, run, style) {
 }
 
 /**
- * A button whose label changes, such as from Pause to Resume. It keeps the focus when it does.
+ * A button that switches between two views. It keeps the focus when its label changes.
  * @type {(label: string, run: Handler) => Content}
  */
 export const toggleButton = (label, run) =>
   h("button", { type: "button", "data-key": "toggle", onclick: action(run) }, label);
+
+/** For a list that is too expensive to poll. */
+export const reloadNote = () =>
+  h(
+    "div",
+    { class: "toolbar" },
+    footnote("This list does not update by itself."),
+    button("Reload", () => goTo(location.hash)),
+  );
 
 /** @type {(title: string, badges?: Content, ...controls: Content[]) => Content} */
 export function heading(title, badges, ...controls) {

@@ -81,6 +81,9 @@ export function saveFocus() {
   };
 }
 
+/** @type {(event: Event) => boolean} */
+export const isRepeatedClick = (event) => event instanceof UIEvent && event.detail > 1;
+
 /**
  * The text fields within an element, by name.
  * @type {(element: Element) => Record<string, string>}

@@ -1,6 +1,6 @@
 // Turns numbers, durations and bytes into text.
 
-/** @import { QueueId, Task } from "./types.js" */
+/** @import { Cause, QueueId, Task } from "./types.js" */
 
 export const MINUTE_MS = 60_000;
 const PREVIEW_LENGTH = 120;
@@ -23,8 +23,11 @@ export const fieldLabel = (name) => name[0].toUpperCase() + name.slice(1).replac
 /** @type {(id: QueueId) => string} */
 export const queueName = ({ namespace, queue }) => `${namespace}/${queue}`;
 
+/** @type {(cause: Cause) => string} */
+export const causeName = ({ pattern }) => pattern || "No error message";
+
 /** @type {(task: Task) => string} */
-export const attempts = (task) => `${task.attempts} of ${task.attempts_max}`;
+export const attempts = (task) => `${task.attempts} of ${task.max_attempts}`;
 
 /** @type {(text: string) => string} */
 export const preview = (text) => (text.length > PREVIEW_LENGTH ? `${text.slice(0, PREVIEW_LENGTH)}…` : text);
@@ -65,9 +68,9 @@ export function duration(ms) {
  * @type {(text: string) => number}
  */
 export function parseDuration(text) {
-  const [, count, unit, rest] = /^(\d+) ?(d|h|min|ms|m|s) ?(.*)$/.exec(text) ?? [];
+  const [, count, unit, rest] = /^(\d+(?:,\d{3})*) ?(d|h|min|ms|m|s) ?(.*)$/.exec(text) ?? [];
   const size = TIME_UNITS.find(([name]) => unit && name.startsWith(unit))?.[1] ?? NaN;
-  return Number(count) * size + (rest ? parseDuration(rest) : 0);
+  return Number(count?.replaceAll(",", "")) * size + (rest ? parseDuration(rest) : 0);
 }
 
 /** @type {(count: number, periodMs: number) => string} */

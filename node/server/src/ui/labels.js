@@ -1,53 +1,25 @@
-// The names under which users see the API's fields.
+// The labels under which users see the API's fields.
 
 import { hasReason } from "./api.js";
-import { duration } from "./format.js";
+import { duration, fieldLabel } from "./format.js";
 
 /**
- * A setting has the name of its flag in the CLI.
+ * The fields whose labels do not follow from their names.
  * @type {Record<string, string>}
  */
-export const LABELS = {
-  attempts_max: "Max attempts",
-  crashes_max: "Max lease expirations",
-  retry_ms_first: "Backoff initial",
-  retry_ms_max: "Backoff max",
-  running_max: "Max concurrency",
-  group_running_max: "Max group concurrency",
-  starts_max: "Rate limit",
-  starts_per_ms: "Rate period",
-  group_starts_max: "Group rate limit",
-  keep_ms: "Retention",
-  keep_tasks: "Retention count",
-  keep_payloads: "Keep payloads",
-  ordered: "Ordered",
-  max_length: "Max length",
-  max_bytes: "Max bytes",
+const LABELS = { error: "Error contains", fingerprint: "Cause", every_ms: "Interval" };
 
-  duration_ms: "Duration",
-  kind: "Kind",
-  group: "Group",
-  labels: "Labels",
-  content_type: "Content type",
-  payload: "Payload",
-
-  error: "Error contains",
-  payload_contains: "Payload contains",
-  since_ms: "Since",
-  before_ms: "Before",
-  fingerprint: "Cause",
-};
+/** @type {(name: string) => string} */
+export const labelOf = (name) => (Object.hasOwn(LABELS, name) ? LABELS[name] : fieldLabel(name));
 
 /**
  * An error's message. The store rejects input under its own field names and in milliseconds, which nobody typed here.
  * @type {(error: Error) => string}
  */
 export function errorText(error) {
+  if (hasReason(error, "REVISION_MISMATCH")) return "The task had changed, so nothing was done. Check it again.";
   if (!hasReason(error, "INVALID_FIELD", "TOO_LARGE")) return error.message;
   return error.message
     .replace(/(?<=_ms must be \d.*)\d{4,}/g, (ms) => duration(Number(ms)))
-    .replace(/^[\w.]+|\w+_\w+/g, (path) => {
-      const name = path.slice(path.lastIndexOf(".") + 1);
-      return Object.hasOwn(LABELS, name) ? LABELS[name] : path;
-    });
+    .replace(/^[\w.]*\w|(?<= with )\w+_\w+/g, (path) => labelOf(path.slice(path.lastIndexOf(".") + 1)));
 }

@@ -33,6 +33,11 @@ export class PagedList {
     return this.#pages.length > 0 ? this.#pages.flatMap((page) => page.items) : undefined;
   }
 
+  /** The store's revision when the oldest of the pages was read. */
+  get revision() {
+    return this.#pages[0]?.revision ?? "0";
+  }
+
   async load() {
     const wasLive = this.isLive();
     const pages = wasLive ? [] : [...this.#pages];

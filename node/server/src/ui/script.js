@@ -1,16 +1,16 @@
 // The web UI's entry point. It routes the URL to a view, and handles the forms around it.
 
 /** @import { Route, View } from "./types.js" */
-import { getSession, setToken } from "./api.js";
+import { handleAccountForms, loadSession, signInFromLink } from "./account.js";
 import { byId, formValues } from "./dom.js";
 import { goTo, refresh, show } from "./live.js";
 import { action, clearMessages } from "./messages.js";
-import { viewUrl } from "./urls.js";
+import { findTask, matchesView } from "./views/find.js";
 import { overviewView } from "./views/overview.js";
 import { queueView } from "./views/queue.js";
 import { recordView, recordsView } from "./views/records.js";
 import { schedulesView } from "./views/schedules.js";
-import { findTask, taskView } from "./views/task.js";
+import { taskView } from "./views/task.js";
 import { workersView } from "./views/workers.js";
 import { workflowView } from "./views/workflow.js";
 import { workflowsView } from "./views/workflows.js";
@@ -22,6 +22,7 @@ import { workflowsView } from "./views/workflows.js";
 const ROUTES = new Map([
   ["queues", [queueView, 2, "#/"]],
   ["tasks", [taskView, 2, "#/"]],
+  ["find", [matchesView, 1, "#/"]],
   ["workflows", [workflowsView, 0, "#/workflows"]],
   ["workflow", [workflowView, 2, "#/workflows"]],
   ["workers", [workersView, 0, "#/workers"]],
@@ -42,38 +43,26 @@ function matchRoute(pathname) {
   return matchRoute("");
 }
 
-async function showUser() {
-  // The view reports the same error.
-  const { name } = await getSession().catch(() => ({ name: null }));
-  Object.assign(byId("user"), { textContent: name, title: `Signed in as ${name}`, hidden: !name });
-}
-
 let current = new AbortController();
 
 function navigate() {
   current.abort();
   current = new AbortController();
   const { signal } = current;
+  clearMessages();
+  signInFromLink();
   const [pathname] = location.hash.split("?");
   const query = new URLSearchParams(location.hash.slice(pathname.length));
   const { createView, href, segments } = matchRoute(pathname);
   for (const item of byId("sections").children) item.ariaCurrent = item.getAttribute("href") === href ? "page" : null;
-  clearMessages();
-  void showUser();
-  void show(createView({ segments, query, signal }), signal);
+  void show(createView({ segments, query, signal }), loadSession, signal);
 }
 
 byId("skip").onclick = action(() => byId("main").focus());
-byId("find").onsubmit = action(async (event) => {
-  const task = await findTask(formValues(event).task.trim());
-  goTo(viewUrl("tasks", task.namespace, task.id));
-});
-byId("sign-in").onsubmit = action(() => {
-  const input = /** @type {HTMLInputElement} */ (byId("token"));
-  setToken(input.value.trim());
-  input.value = "";
-  navigate();
-});
+byId("find").onsubmit = action(async (event) => goTo(await findTask(formValues(event).task.trim())));
+// Every action starts by removing the messages of the last.
+byId("dismiss").onclick = action(() => byId("main").focus({ preventScroll: true }));
+handleAccountForms(navigate);
 // If Enter is held down, it must not confirm the dialog that it opened, or undo a pause.
 addEventListener("keydown", (event) => {
   if (event.key === "Enter" && event.repeat && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();

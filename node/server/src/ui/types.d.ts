@@ -14,7 +14,8 @@ export type State = v1.TaskState;
 export type ApiFilter = v1.FilterJson;
 export type Task = Complete<v1.TaskJson>;
 export type Stats = Complete<v1.QueueStatsResponseJson>;
-export type Settings = Complete<v1.QueueRulesJson>;
+export type Settings = Complete<v1.QueueSettingsJson>;
+export type Queue = Complete<v1.QueueJson>;
 export type ListedQueue = Complete<v1.ListedQueueJson>;
 export type QueueSample = Complete<v1.QueueSampleJson>;
 export type Schedule = Complete<v1.ScheduleJson>;
@@ -22,7 +23,9 @@ export type StoredRecord = Complete<v1.RecordJson>;
 export type Group = Complete<v1.GroupJson>;
 export type GroupPage = { groups: Group[]; next_page_token: string; active_groups: number };
 export type QueueId = { namespace: string; queue: string };
-export type Count = { tasks: number; unfinished: number; needed?: number; before_ms?: number };
+export type Count = Record<"tasks" | "unfinished" | "needed" | "spared", number> &
+  Record<"revision" | "max_lease_token", string>;
+export type Created = Complete<v1.CreateResponseJson>;
 export type ListedWorker = { worker: string; namespace: string; queue: string; claimed_ago_ms: number };
 
 /** Failed tasks with similar errors, which the API calls a failure group. */
@@ -52,13 +55,15 @@ export interface Member {
 
 /** The items of each paginated list, by the field that holds them. */
 export type Listed = {
+  namespaces: { namespace: string };
   queues: ListedQueue;
   tasks: Task;
   schedules: Schedule;
   records: StoredRecord;
   workflows: ListedWorkflow;
 };
-export type Page<T> = { items: T[]; next: string; percent?: number };
+export type Page<T> = { items: T[]; next: string; percent?: number; revision?: string };
+export type PageFields = { next_page_token: string; searched_percent?: number; revision?: string };
 export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
 export type FilterField =
@@ -79,6 +84,24 @@ export type Attributes = Record<string, string | false | undefined | Handler>;
  * on large screens.
  */
 export type Column<T> = [label: Content, style: string, cellOf: (row: T) => Content];
+
+/** Sends a change to the store. */
+export type Write = <T>(route: string, body?: object, options?: WriteOptions) => Promise<T>;
+
+export interface WriteOptions {
+  method?: "PUT" | "PATCH";
+  /** Adds a task id, which stays the same until the store has confirmed or rejected the request. */
+  createsTask?: boolean;
+}
+
+/** What an action is about to do, from data that was just read. */
+export interface Question {
+  label: string;
+  style: string;
+  content: Content;
+  /** Fails with REVISION_MISMATCH if that data has changed. */
+  act: () => Promise<void>;
+}
 
 export interface View {
   title: string;
@@ -108,9 +131,7 @@ export type WorkflowId = { namespace: string; id: string };
 
 export interface WorkflowSummary {
   id: string;
-  state: State;
   counts: StepCount[];
-  /** This and the failing step may be unspecified below feature level 10. */
   status: string;
   failing_step: string;
   failing_error: string;
@@ -119,14 +140,13 @@ export interface WorkflowSummary {
 export interface ListedWorkflow extends WorkflowSummary {
   queue: string;
   created_ms: number;
-  failed_step: string;
-  error: string;
 }
 
 export interface Workflow extends WorkflowSummary {
   /** In creation order, so the last step comes first. */
   steps: Task[];
   next_page_token: string;
+  revision: string;
 }
 
 /** A box in the graph of a workflow. */
@@ -138,4 +158,20 @@ export interface Card {
   waitsWith?: Card;
   /** Whether its steps were created after the workflow. */
   isAdded: boolean;
+}
+
+export type Permission = "Create" | "Work" | "Read" | "Write" | "Manage" | "Monitor";
+
+/** The lists have names, and prefixes that end in `*`. */
+export interface Grant {
+  permission: Permission;
+  namespaces: string[];
+  queues: string[];
+  keys: string[];
+}
+
+/** Both are null in a store without access rules. */
+export interface Session {
+  name: string | null;
+  grants: Grant[] | null;
 }

@@ -26,8 +26,8 @@ use state::commands::{
     WriteResult,
 };
 use state::model::{
-    DelayTime, Encoded, Key, Name, NamespaceId, NewTask, ScheduleRow, TaskId, TaskState, TaskView,
-    Token, WallTime,
+    DelayTime, Encoded, Key, Name, NamespaceId, ScheduleRow, TaskId, TaskState, TaskView, Token,
+    WallTime,
 };
 use state::query::{QueueCursor, Record, RecordChange, RecordChanges, TaskPage};
 use storage::types::MemberId;
@@ -173,7 +173,7 @@ pub fn task_view(id: &str) -> TaskView {
         content_type: "text/plain".into(),
         priority: 3,
         lease_ms: 30_000,
-        attempts_max: 10,
+        max_attempts: 10,
         state: v1::TaskState::Running.into(),
         attempts: 1,
         created_ms: 5,
@@ -236,9 +236,9 @@ fn queue() -> v1::Queue {
         namespace: "n".into(),
         queue: "q".into(),
         paused: true,
-        rules: Some(v1::QueueRules {
-            running_max: 5,
-            ..v1::QueueRules::default()
+        settings: Some(v1::QueueSettings {
+            max_concurrency: 5,
+            ..v1::QueueSettings::default()
         }),
         stats: Some(v1::QueueStatsResponse::default()),
     }
@@ -246,16 +246,6 @@ fn queue() -> v1::Queue {
 
 pub fn success(request: &Request) -> Response {
     match request {
-        Request::Write(Command::Create(create)) => {
-            let created = |task: &NewTask| {
-                Ok(Created {
-                    id: task.id.clone(),
-                    revision: 1 << 60,
-                    existed: false,
-                })
-            };
-            Response::Outcome(Outcome::Created(create.tasks.iter().map(created).collect()))
-        }
         Request::RunSchedule { id, .. } => {
             let created = Created {
                 id: id.clone(),
@@ -264,7 +254,7 @@ pub fn success(request: &Request) -> Response {
             };
             Response::Outcome(Outcome::Created(vec![Ok(created)]))
         }
-        Request::Write(Command::CreateUnique(create) | Command::CreateTasks(create)) => {
+        Request::Write(Command::CreateTasks(create)) => {
             let created = create.tasks.iter().map(|new| {
                 Ok(Created {
                     id: new.task.id.clone(),
@@ -305,7 +295,7 @@ pub fn success(request: &Request) -> Response {
             if matches!(set.change, state::commands::SettingsChange::Group(..)) =>
         {
             let group = v1::Group {
-                limits: Some(v1::GroupLimits::default()),
+                settings: Some(v1::GroupSettings::default()),
                 ..Default::default()
             };
             Response::Outcome(Outcome::Group(Ok(Encoded(group).into())))
@@ -403,7 +393,10 @@ pub fn success(request: &Request) -> Response {
             other => panic!("{other:?}"),
         },
         Request::Local(LocalRequest::CheckLeases { leases, .. }) => {
-            Response::EndedLeases(vec![leases[0].0.clone()])
+            Response::CheckedLeases(v1::CheckLeasesResponse {
+                ended: vec![leases[0].0.to_text()],
+                paused: Vec::new(),
+            })
         }
         Request::Local(LocalRequest::Read { read, .. }) => success(read),
         Request::Local(LocalRequest::Changes { .. }) => Response::Changes(RecordChanges {

@@ -3,6 +3,7 @@
 extern crate taskstore_server as server;
 
 mod access;
+mod api_version;
 mod backpressure;
 mod errors;
 mod fixture;

@@ -35,7 +35,7 @@ async fn the_document_is_valid() {
     let body = &claim["requestBody"]["content"]["application/json"]["schema"]["properties"];
     assert!(body["queues"].is_null(), "the path names it");
     assert_eq!(
-        body["tasks_max"]["description"],
+        body["max_tasks"]["description"],
         "Maximum number of tasks; 0 means 1. At most 1,000."
     );
 }
@@ -116,7 +116,7 @@ pub fn body(operation: &str) -> Value {
         "write" => json!({"effects": [{"delete": {"key": "a"}}]}),
         "write_batch" => json!({"writes": [body("write")]}),
         "act" => json!({"ids": ["a"], "action": "RUN"}),
-        "set_group" | "pause_group" | "resume_group" => json!({"group": "g"}),
+        "set_group" | "update_group" | "pause_group" | "resume_group" => json!({"group": "g"}),
         "set_schedule" => json!({"queue": "q", "every_ms": 60_000}),
         "settle_batch" => json!({"settles": [{"release": {"id": "a", "lease_token": "5"}}]}),
         _ => json!({}),
@@ -163,6 +163,7 @@ async fn every_response_matches_the_document() {
                     };
                     port.http(Method::PUT, &path, sent).await
                 }
+                "patch" => port.http(Method::PATCH, &path, "{}").await,
                 "delete" => port.http(Method::DELETE, &path, "").await,
                 _ => {
                     port.post(&path, body(operation["operationId"].as_str().unwrap()))

@@ -53,14 +53,11 @@ async fn a_create_is_the_same_in_both_protocols() {
     let created = port.grpc().create(request).await.unwrap().into_inner();
     assert_eq!((created.id.as_str(), created.revision), ("a", 1 << 60));
     assert_eq!(port.seen().unwrap(), by_http);
-    let Request::Write(Command::Create(create)) = by_http else {
+    let Request::Write(Command::CreateTasks(create)) = by_http else {
         panic!()
     };
-    let task = &create.tasks[0];
-    assert_eq!(
-        (task.lease_ms, task.attempts_max),
-        (LEASE_MS_DEFAULT, ATTEMPTS_DEFAULT_FIRST)
-    );
+    let task = &create.tasks[0].task;
+    assert_eq!((task.lease_ms, task.max_attempts), (LEASE_MS_DEFAULT, 0));
     assert_eq!(task.payload_hash, blake3::hash(b"abc").as_bytes()[..16]);
     let text = port.metrics.text();
     assert!(
@@ -81,7 +78,7 @@ async fn missing_task_and_claim_ids_are_generated() {
         panic!()
     };
     assert!(uuid::Uuid::parse_str(&claim.claim_id).is_ok());
-    assert_eq!((claim.tasks_max, claim.bytes_max), (1, CLAIM_BYTES_MAX));
+    assert_eq!((claim.max_tasks, claim.max_bytes), (1, CLAIM_BYTES_MAX));
 }
 
 #[tokio::test]
@@ -325,6 +322,7 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
             namespace,
             target,
             action,
+            seen: None,
         })))
     };
     for (method, verb, action) in [
@@ -363,7 +361,7 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
         "not every task"
     );
     for (filter, finished_from_ms) in [
-        (json!({"queue": "q"}), 0),
+        (json!({"queue": "q", "all": true}), 0),
         (
             json!({"queue": "q", "finished_before_ms": 1_700_000_000_009_u64}),
             1,

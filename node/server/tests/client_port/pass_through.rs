@@ -15,7 +15,6 @@ use server::handlers::dispatch::Dispatcher;
 use service::request::{Error, Request, Response};
 use service::testing::FakeBackend;
 use state::commands::{Command, Outcome};
-use state::model::{Level, Limits};
 use state::testing::{World, id, name};
 use taskstore_api::frames::{HEAD_BYTES, put_bytes};
 use taskstore_api::v1;
@@ -67,10 +66,6 @@ impl FakeBackend for Store {
         };
         Box::pin(async { Ok(response) })
     }
-
-    fn feature_level(&self) -> Result<Level, Error> {
-        Ok(Level::LATEST)
-    }
 }
 
 /// Uses the call stream, or unary gRPC.
@@ -82,7 +77,7 @@ struct Client {
 
 impl Client {
     async fn new(has_stream: bool) -> Client {
-        let world = World::at_level(Level::LATEST, Limits::default());
+        let world = World::new();
         let store = Arc::new(Store(Mutex::new(world), Mutex::default()));
         let router = server::router(
             Dispatcher::new(store.clone(), Arc::default()),
@@ -229,7 +224,7 @@ async fn known_and_unknown_pass_through_fields_come_back_unchanged() {
         let claim = v1::ClaimRequest {
             namespace: namespace(),
             queues: vec![queue()],
-            tasks_max: 9,
+            max_tasks: 9,
             ..Default::default()
         };
         let claimed = client

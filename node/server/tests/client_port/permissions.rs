@@ -93,9 +93,8 @@ fn needs(operation: &str, path: &str) -> Needs {
         "extend" | "complete" | "fail" | "release" | "settle_batch" | "check_leases" => {
             &[("Work", Resource::SomeQueue)]
         }
-        "run" | "cancel" | "delete" | "act" | "delete_schedule" => {
-            &[("Manage", Resource::SomeQueue)]
-        }
+        "run" | "cancel" | "delete" | "act" | "delete_schedule" | "pause_schedule"
+        | "resume_schedule" => &[("Manage", Resource::SomeQueue)],
         "get" | "get_workflow" | "list_workflows" => &[("Monitor", Resource::SomeQueue)],
         "get_schedule" | "list_schedules" => &[("Read", Resource::SomeQueue)],
         "list" | "count" | "queue_stats" | "get_queue" | "list_groups" => {
@@ -109,8 +108,10 @@ fn needs(operation: &str, path: &str) -> Needs {
             &[("Monitor", Resource::QueuesOfAllNamespaces)]
         }
         "list_members" => &[("Monitor", Resource::Store)],
-        "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" | "set_group"
-        | "pause_group" | "resume_group" => &[("Manage", Resource::Queue)],
+        "set_queue" | "update_queue" | "update_group" | "pause_queue" | "resume_queue"
+        | "delete_queue" | "set_group" | "pause_group" | "resume_group" => {
+            &[("Manage", Resource::Queue)]
+        }
         "delete_namespace" => &[("Manage", Resource::Namespace)],
         "set_schedule" => &[
             ("Manage", Resource::Queue),

@@ -42,7 +42,7 @@ async fn a_schedule_is_the_same_in_both_protocols() {
     let set = grpc.set(request).await.unwrap().into_inner();
     assert_eq!((set.queue.as_str(), set.every_ms), ("q", 60_000));
     assert_eq!(port.seen().unwrap(), by_http);
-    let Request::Write(Command::Schedule(ScheduleChange::Set(set))) = by_http else {
+    let Request::Write(Command::Schedule(ScheduleChange::Redefine(set))) = by_http else {
         panic!("{by_http:?}")
     };
     let kept = v1::Schedule::decode(&set.definition[..]).unwrap();
@@ -67,8 +67,8 @@ async fn an_invalid_schedule_is_rejected_with_its_field() {
             json!({"queue": "q", "every_ms": 5_000, "task": {"id": "a"}}),
         ),
         (
-            "start_by_ms",
-            json!({"queue": "q", "every_ms": 5_000, "task": {"start_by_ms": 1_700_000_000_000_u64}}),
+            "expires_ms",
+            json!({"queue": "q", "every_ms": 5_000, "task": {"expires_ms": 1_700_000_000_000_u64}}),
         ),
         (
             "priority",

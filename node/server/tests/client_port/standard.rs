@@ -15,7 +15,6 @@ use service::gate::Facts;
 use service::pool::Pool;
 use service::request::{Error, Request, Response};
 use service::{AccessRules, Backend};
-use state::model::Level;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
@@ -29,6 +28,7 @@ use tonic_reflection::pb::v1::{
 
 use crate::access::{rule, rules};
 use crate::fixture::*;
+use state::model::Level;
 
 const SOON: Duration = Duration::from_secs(60);
 const SERVING: i32 = 1;
@@ -45,8 +45,8 @@ impl Backend for FakeMember {
         panic!("{request:?}")
     }
 
-    fn feature_level(&self) -> Result<Level, Error> {
-        Ok(Level::FIRST)
+    fn check_ready(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -63,6 +63,10 @@ impl Backend for FakeMember {
 
     fn check_leader(&self, _: &Request) -> Result<(), Error> {
         Ok(())
+    }
+
+    fn feature_level(&self) -> Level {
+        Level::LATEST
     }
 
     fn facts(&self) -> Facts {

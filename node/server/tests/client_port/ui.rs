@@ -116,7 +116,7 @@ async fn over_plain_http_other_sites_can_neither_read_nor_write() {
         (get, "tasks.example.com:7400", &[languages], 200),
         // Other clients may use any hostname.
         (post, "store.example:7400", &[], 201),
-        (get, "store.example:7400", &[], 200),
+        (get, "store.example:7400", &[("accept", "*/*")], 200),
         (
             get,
             "store.example:7400",

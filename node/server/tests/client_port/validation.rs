@@ -32,7 +32,7 @@ async fn invalid_json_is_rejected_with_its_field() {
         (TASKS, br#"{"priority": 10}"#, "priority"),
         (TASKS, br#"{"priority": 1.5}"#, "priority"),
         (TASKS, br#"{"lease_ms": 99}"#, "lease_ms"),
-        (TASKS, br#"{"attempts_max": 1001}"#, "attempts_max"),
+        (TASKS, br#"{"max_attempts": 1001}"#, "max_attempts"),
         (
             TASKS,
             br#"{"not_before_ms": 99999999999999999}"#,
@@ -59,7 +59,7 @@ async fn invalid_json_is_rejected_with_its_field() {
         ),
         (&claim, br#"{"wait_ms": 60001}"#, "wait_ms"),
         (&claim, br#"{"wait_ms": -1}"#, "wait_ms"),
-        (&claim, br#"{"tasks_max": 1001}"#, "tasks_max"),
+        (&claim, br#"{"max_tasks": 1001}"#, "max_tasks"),
         (&claim, br#"{"queues": ["x"]}"#, "queues"),
         (any_queue, b"{}", "queues"),
         (any_queue, br#"{"queues": ["two words"]}"#, "queues[0]"),
@@ -340,34 +340,6 @@ async fn an_unsupported_idempotency_key_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_request_may_use_the_standard_names() {
-    let port = Port::succeeding();
-    let send = async |body: serde_json::Value| {
-        let path = "/v1/namespaces/n/queues/q";
-        port.http(Method::PUT, path, body.to_string()).await
-    };
-    let api = json!({"starts_max": 5, "starts_per_ms": 60_000, "keep_tasks": 7});
-    assert_eq!(send(api).await.0, 200);
-    let expected = port.seen().unwrap();
-    let standard = json!({"rate_limit": 5, "rate_period_ms": 60_000, "retentionCount": 7});
-    assert_eq!(send(standard).await.0, 200);
-    assert_eq!(port.seen(), Some(expected));
-    for (body, field, bound) in [
-        (json!({"max_attempts": 1001}), "max_attempts", "0 to 1000"),
-        (json!({"maxAttempts": 1001}), "maxAttempts", "0 to 1000"),
-        (json!({"rate_period_ms": 5}), "rate_limit", "rate_period_ms"),
-        (json!({"starts_per_ms": 5}), "starts_max", "starts_per_ms"),
-        (json!({"rate_limit": 1, "starts_max": 1}), "body", "twice"),
-    ] {
-        let (status, problem) = send(body).await;
-        assert_eq!((status, &problem["field"]), (400, &json!(field)));
-        let detail = problem["detail"].as_str().unwrap();
-        assert!(detail.starts_with(field), "{detail}");
-        assert!(detail.contains(bound), "{detail}");
-    }
-}
-
-#[tokio::test]
 async fn errors_do_not_echo_long_input() {
     let port = Port::succeeding();
     let (long, medium) = ("x".repeat(1 << 20), "x".repeat(30_000));
@@ -399,14 +371,14 @@ async fn an_unknown_queue_setting_is_rejected_in_every_protocol() {
     assert_eq!(port.http(Method::PUT, path, body).await.0, 400);
 
     let mut stream = CallStream::open(port.router()).await;
-    // Field 5 is `running_max`. Unlike a task, the settings have no pass-through fields from 100 on.
+    // Field 5 is `max_concurrency`. Unlike a task, the settings have no pass-through fields from 100 on.
     for (number, is_known) in [(5, true), (99, false), (999, false)] {
         let mut settings = Vec::new();
         prost::encoding::uint64::encode(number, &1, &mut settings);
         let mut message = v1::SetQueueRequest {
             namespace: "n".into(),
             queue: "q".into(),
-            rules: None,
+            settings: None,
         }
         .encode_to_vec();
         prost::encoding::bytes::encode(3, &settings, &mut message);

@@ -11,11 +11,11 @@ use crate::peer::query_member;
 use crate::request::{Request, Response};
 use state::State;
 use state::commands::Command;
-use state::model::{Budget, ByResource, Feature};
+use state::model::{Budget, ByResource, Level};
 use storage::types::MemberId;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A new store serves once it has its budgets.
+/// A store serves only once it has its budgets.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -26,7 +26,7 @@ pub(super) async fn run(service: &Weak<Leader>) {
         // Marks the role as seen. Otherwise the wait below would end at once.
         let leads = role.borrow_and_update().is_leader();
         let read = |state: &State| {
-            let may_set = state.feature_level().has(Feature::Budgets)
+            let may_set = state.feature_level() >= Level::FIRST_SERVED
                 && !state.takeover_summary().is_sealed();
             (may_set, state.tables().capacity.map(|row| row.budgets))
         };

@@ -5,7 +5,6 @@
 //! those alone, and never sees a measurement (I2).
 
 mod budgets;
-mod legacy;
 mod report;
 
 use std::sync::Weak;
@@ -41,5 +40,5 @@ pub(crate) async fn run(
             sleep(MEASURE_INTERVAL).await;
         }
     };
-    join(monitor, join(budgets::run(&leader), legacy::run(&leader))).await;
+    join(monitor, budgets::run(&leader)).await;
 }

@@ -34,23 +34,12 @@ impl Reporter {
         let (gauges, limit_bytes) = (&metrics.gauges, leader.capacity.memory_limit_bytes());
         let read = |state: &State| state.tables().capacity.zip(state.capacity_status());
         gauges.memory_limit_bytes.set(limit_bytes.unwrap_or(0));
-        let Some((row, status)) = leader.state.read(read) else {
-            gauges
-                .memory_data_bytes
-                .set(leader.state.read(State::estimated_memory_bytes));
-            gauges
-                .memory_budget_bytes
-                .set(limit_bytes.map_or(0, super::legacy::budget_bytes));
-            gauges
-                .memory_full
-                .set(leader.capacity.guard.is_full().into());
-            return None;
-        };
         gauges.memory_data_bytes.set(
             leader
                 .state
                 .read(|state| state.total_bytes(Resource::Memory)),
         );
+        let (row, status) = leader.state.read(read)?;
         gauges.memory_budget_bytes.set(row.budgets.memory.bytes);
         gauges.storage_budget_bytes.set(row.budgets.storage.bytes);
         // While the log is replayed, the counts are below those that this member has reported before.

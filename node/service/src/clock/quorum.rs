@@ -36,7 +36,7 @@ pub(super) async fn run(clock: Clock, peers: Arc<Peers>) {
     }
 }
 
-/// Returns each voter's system clock, or `None` if it does not respond. Older versions cannot decode the request.
+/// Returns each voter's system clock, or `None` if it does not respond.
 async fn query_voters(clock: &Clock, peers: &Peers) -> Vec<Option<Duration>> {
     let metrics = clock.consensus.metrics();
     let membership = raft::view::effective(&metrics);

@@ -97,13 +97,13 @@ fn regular_sampling_loses_no_lease_time() {
 }
 
 #[test]
-fn wall_time_is_monotonic_and_ignores_jumps_over_a_minute() {
+fn wall_time_ignores_jumps_over_a_minute() {
     let mut rig = Rig::new();
-    rig.applied.wall_time_ms = START + 10_000;
-    assert_eq!(rig.lead().wall_time_ms, START + 10_000);
+    rig.applied.wall_time_ms = START + 500;
+    assert_eq!(rig.lead().wall_time_ms, START + 500);
     rig.system_ms = START + HOUR;
-    assert_eq!(rig.lead().wall_time_ms, START + 10_000);
-    assert_eq!(rig.ignored_jump_ms(), HOUR - 10_000);
+    assert_eq!(rig.lead().wall_time_ms, START + 500);
+    assert_eq!(rig.ignored_jump_ms(), HOUR - 500);
     rig.system_ms = START + 20_000;
     assert_eq!(rig.lead().wall_time_ms, START + 20_000);
     assert_eq!(rig.ignored_jump_ms(), 0);
@@ -120,9 +120,8 @@ fn a_clock_that_was_ahead_only_at_startup_does_not_affect_leadership() {
 
 /// The clock was ahead when an earlier process started, or is set back while this one leads.
 #[test]
-fn wall_time_follows_a_corrected_clock_back_from_level_2() {
+fn wall_time_follows_a_corrected_clock_back() {
     let mut rig = Rig::new();
-    rig.applied.may_go_back = true;
     rig.applied.wall_time_ms = START + HOUR;
     assert_eq!(rig.lead().wall_time_ms, START);
     rig.applied.wall_time_ms = START;
@@ -163,7 +162,7 @@ fn a_clock_that_was_set_back_may_be_corrected() {
     rig.lead();
     rig.system_ms -= HOUR;
     rig.pass(600_000);
-    assert_eq!(rig.lead().wall_time_ms, START, "it waits");
+    assert_eq!(rig.lead().wall_time_ms, START - HOUR + 600_000);
     rig.system_ms += HOUR;
     assert_eq!(rig.lead().wall_time_ms, START + 600_000);
     assert_eq!(rig.ignored_jump_ms(), 0);
@@ -225,7 +224,6 @@ fn an_erratic_clock_is_not_trusted() {
 #[test]
 fn a_clock_that_is_ahead_at_startup_yields_to_the_quorum() {
     let mut rig = Rig::new();
-    rig.applied.may_go_back = true;
     rig.sample(None);
     rig.hear(START - HOUR);
     rig.pass(1_000);

@@ -32,6 +32,7 @@ pub struct Gate {
     takeover: watch::Receiver<TakeoverSummary>,
     clearance: Clearance,
     ownership: OwnershipCache,
+    requires_rules: AtomicBool,
     is_fenced: AtomicBool,
     is_stopping: AtomicBool,
     is_closing: AtomicBool,
@@ -50,6 +51,7 @@ impl Gate {
             own_report,
             clearance: Clearance::default(),
             ownership: OwnershipCache::default(),
+            requires_rules: AtomicBool::default(),
             is_fenced: AtomicBool::default(),
             is_stopping: AtomicBool::default(),
             is_closing: AtomicBool::default(),
@@ -57,6 +59,11 @@ impl Gate {
         });
         tokio::spawn(gate.relay_changes());
         gate
+    }
+
+    /// Keeps clients out whenever the store has no access rules.
+    pub fn require_rules(&self) {
+        self.set(&self.requires_rules, true);
     }
 
     pub fn set_fenced(&self, is_fenced: bool) {
@@ -116,7 +123,8 @@ impl Gate {
         let takeover = *self.takeover.borrow();
         let facts = Facts {
             is_sealed: takeover.is_sealed(),
-            awaits_access: takeover.awaits_access,
+            awaits_access: takeover.awaits_access
+                || (takeover.lacks_rules && self.requires_rules.load(Ordering::Acquire)),
             is_fenced: self.is_fenced.load(Ordering::Acquire),
             is_ready,
             awaits_check: matters(ServingState::AwaitsCheck) && self.lacks_clearance(takeover),

@@ -19,7 +19,7 @@ pub struct Facts {
 pub enum ServingState {
     /// A standby has taken over.
     Sealed,
-    /// The store is a promoted standby whose access rules are not set yet.
+    /// The access rules are not set yet, in a promoted standby or in a member that requires them.
     AwaitsAccess,
     Fenced,
     /// The member has not caught up since it started, or was removed.
@@ -101,10 +101,7 @@ impl Facts {
         let (reason, retry_after_ms) = match self.state_for(class) {
             ServingState::Serving => return Ok(()),
             ServingState::Sealed => return Err(Error::sealed()),
-            ServingState::AwaitsAccess => (
-                "the store was just promoted, and its access rules are not set yet",
-                200,
-            ),
+            ServingState::AwaitsAccess => ("the store's access rules are not set yet", 200),
             ServingState::Fenced => ("the member is fenced", 500),
             ServingState::Starting => ("the member has not caught up yet", 200),
             ServingState::AwaitsCheck => (

@@ -14,7 +14,6 @@ use crate::claims::Claims;
 use crate::clock::Clock;
 use crate::error::AttemptError;
 use crate::gate::{Gate, RequestClass};
-use crate::level::LevelGate;
 use crate::long_poll::LongPolls;
 use crate::proposer::Proposer;
 use crate::reader::Reader;
@@ -31,7 +30,6 @@ pub struct Leader {
     pub consensus: Consensus,
     pub state: Arc<SharedState>,
     pub gate: Arc<Gate>,
-    pub level_gate: Arc<LevelGate>,
     pub clock: Clock,
     pub proposer: Proposer,
     pub claims: Claims,

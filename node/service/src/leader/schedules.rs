@@ -15,7 +15,7 @@ use raft::consensus::Role;
 use state::State;
 use state::commands::{Command, Outcome, ScheduleChange};
 use state::model::{
-    Caller, CreateTasks, Feature, Name, Permission, Rejection, ScheduleTick, TaskId, WallTime,
+    Caller, CreateTasks, Name, Permission, Rejection, ScheduleTick, TaskId, WallTime,
 };
 
 /// The minimum pause between checks, so that many ticks share one entry.
@@ -66,13 +66,41 @@ impl Leader {
         by: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Outcome, AttemptError> {
-        if let ScheduleChange::Set(set) = &mut change {
+        loop {
             let stamp = self.clock.stamp().ok_or(AttemptError::NotLeader)?;
-            let now_ms = stamp.wall_time_ms;
-            set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
+            self.set_first_tick(&mut change, stamp.wall_time_ms);
+            let command = with_caller(Command::Schedule(change.clone()), by);
+            match self.write(&command, deadline).await? {
+                // The schedule has changed since its tick was computed.
+                Outcome::Schedule(Ok(Some(row)))
+                    if matches!(change, ScheduleChange::Resume { .. }) && row.pause().paused => {}
+                outcome => return Ok(outcome),
+            }
         }
-        let command = with_caller(Command::Schedule(change), by);
-        self.write(&command, deadline).await
+    }
+
+    fn set_first_tick(&self, change: &mut ScheduleChange, now_ms: u64) {
+        match change {
+            ScheduleChange::Set(set) | ScheduleChange::Redefine(set) => {
+                set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
+            }
+            ScheduleChange::Resume {
+                namespace,
+                name,
+                revision,
+                next_ms,
+            } => {
+                if let Some(row) = self
+                    .state
+                    .read(|state| state.schedule(namespace, name).cloned())
+                {
+                    let mut resumed = schedule(&row.definition);
+                    resumed.paused = false;
+                    (*revision, *next_ms) = (row.revision, after(&resumed, now_ms, now_ms));
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Creates an extra task for a schedule, without affecting its ticks.
@@ -104,12 +132,14 @@ impl Leader {
     /// Whether a change may add rows. An existing schedule can be paused even when the disk is full.
     pub(super) fn may_grow_by(&self, change: &ScheduleChange) -> bool {
         match change {
-            ScheduleChange::Set(set) => {
+            ScheduleChange::Set(set) | ScheduleChange::Redefine(set) => {
                 let is_new = |state: &State| state.schedule(&set.namespace, &set.name).is_none();
                 self.state.read(is_new)
             }
             ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => true,
-            ScheduleChange::Delete { .. } => false,
+            ScheduleChange::Delete { .. }
+            | ScheduleChange::Pause { .. }
+            | ScheduleChange::Resume { .. } => false,
         }
     }
 
@@ -131,11 +161,7 @@ impl Leader {
             return Ok(());
         }
         let deadline = Instant::now() + Duration::from_millis(CALL_MS_MAX);
-        let change = match self.level_gate.level().has(Feature::TaskDetails) {
-            false => ScheduleChange::Tick(ticks),
-            true => ScheduleChange::TickAll(ticks),
-        };
-        let command = Command::Schedule(change);
+        let command = Command::Schedule(ScheduleChange::TickAll(ticks));
         self.write(&command, deadline).await.map(drop)
     }
 }

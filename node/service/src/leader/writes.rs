@@ -17,7 +17,7 @@ use state::commands::{
     Action, BulkProgress, Claim, Command, ConfigureQueue, Lease, Outcome, SettingsChange, Settle,
     SettleAction, Target, TaskAction, TaskFilter,
 };
-use state::model::{Caller, Encoded, Feature, Name, Rejection, TaskId, TaskState};
+use state::model::{Caller, Encoded, Name, Rejection, TaskId, TaskState};
 use state::query::Selection;
 
 /// Time reserved for committing a throttled command before its deadline.
@@ -62,9 +62,6 @@ impl Leader {
         if may_grow && self.disk_high_water() {
             return Err(AttemptError::Final(Error::DiskHighWater));
         }
-        if may_grow && self.capacity.guard.is_full() {
-            Box::pin(self.admit_while_full(command, deadline)).await?;
-        }
         if may_grow {
             self.proposer.check_room_to_grow()?;
         }
@@ -104,10 +101,7 @@ impl Leader {
     ) -> Result<Outcome, AttemptError> {
         let pass = || self.act_once(act.clone(), by, deadline);
         match act.target {
-            Target::Filter(_) => {
-                let level = self.level_gate.level();
-                bulk::in_passes(level, deadline, pass).await
-            }
+            Target::Filter(_) => bulk::in_passes(act.action, deadline, pass).await,
             // The member that searched repeats the whole search.
             Target::Found(..) | Target::Ids(_) | Target::Workflow(_) => pass().await,
         }
@@ -163,19 +157,16 @@ impl Leader {
             let in_use = Rejection::QueueInUse { queue, tasks };
             return Err(AttemptError::Final(Error::Rejected(in_use)));
         }
-        let level = self.state.read(State::feature_level);
         let (selection, action) = match with_tasks {
             true => (Selection::default(), Action::Delete),
-            false => (
-                Selection::of_states(TaskState::FINISHED),
-                Action::routine_delete(level),
-            ),
+            false => (Selection::of_states(TaskState::FINISHED), Action::Prune),
         };
         let delete = async |action| {
             let delete = TaskAction {
                 namespace: namespace.clone(),
                 target: Target::Filter(TaskFilter::new(queue.clone(), selection.clone())),
                 action,
+                seen: None,
             };
             let outcome = self.act_once(delete, None, deadline).await;
             outcome.map(|it| it.bulk_progress())
@@ -285,20 +276,17 @@ impl Leader {
 
     /// Ends the leases that no worker gets. Otherwise it would seem that a worker still had their payloads.
     async fn release_unread(&self, leases: Vec<Lease>, deadline: Instant) {
-        let level = self.state.read(State::feature_level);
-        if level.has(Feature::RunWithoutPayload) {
-            let action = SettleAction::ReleaseLater {
-                delay_ms: REPAIR_WAIT_MS,
-            };
-            let settles = leases.into_iter().map(|lease| Settle {
-                lease,
-                action: action.clone(),
-            });
-            // If this fails, the leases expire.
-            let _ = self
-                .write(&Command::Settle(settles.collect()), deadline)
-                .await;
-        }
+        let action = SettleAction::ReleaseLater {
+            delay_ms: REPAIR_WAIT_MS,
+        };
+        let settles = leases.into_iter().map(|lease| Settle {
+            lease,
+            action: action.clone(),
+        });
+        // If this fails, the leases expire.
+        let _ = self
+            .write(&Command::Settle(settles.collect()), deadline)
+            .await;
     }
 
     /// Returns whether any member has recently reported that its disk is nearly full.

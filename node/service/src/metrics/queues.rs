@@ -99,7 +99,7 @@ impl Collector for Queues {
                 ("created", stats.created_total),
                 ("completed", stats.completed_total),
                 ("failed", stats.failed_total),
-                ("abandoned", stats.abandoned_total),
+                ("abandoned", stats.lease_expirations_total),
                 ("discarded", stats.discarded_total),
             ] {
                 let labels = [namespace, queue, ("event", event)];

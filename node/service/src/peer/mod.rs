@@ -1,6 +1,5 @@
 //! The encoding of requests and responses between members. No other module sees these formats.
 
-pub(crate) mod legacy;
 pub(crate) mod reservation;
 pub(crate) mod response;
 
@@ -15,7 +14,7 @@ use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use state::commands::Command;
 use state::format::encode_into;
-use state::model::{Level, Name};
+use state::model::Name;
 use state::query::Selection;
 use storage::types::MemberId;
 
@@ -51,9 +50,8 @@ pub fn decode_request(body: &Bytes) -> Result<(Request, Option<Bytes>), Error> {
     }
 }
 
-/// Uses the format that every member at this feature level can decode.
-pub fn encode_response(response: Result<Response, Error>, level: Level) -> Bytes {
-    let response = response.map(|response| legacy::at_level(response, level));
+pub fn encode_response(response: Result<Response, Error>) -> Bytes {
+    let response = response.map(PeerResponse::from);
     let encode = |response: &Result<PeerResponse, Error>| {
         postcard::to_vec(response).expect("a response of plain values always encodes")
     };
@@ -68,7 +66,7 @@ pub fn encode_response(response: Result<Response, Error>, level: Level) -> Bytes
 
 pub fn decode_response(request: &Request, body: &[u8]) -> Result<Response, AttemptError> {
     match postcard::from_bytes::<Result<PeerResponse, Error>>(body).map_err(undecodable)? {
-        Ok(response) => match (request, legacy::read(response).map_err(undecodable)?) {
+        Ok(response) => match (request, Response::from(response)) {
             (Request::GetRevision, Response::Page(page)) => Ok(Response::Revision(page.revision)),
             (_, response) => Ok(response),
         },
@@ -91,7 +89,7 @@ pub async fn query_member(
     decode_response(&request, &response.await.ok()?).ok()
 }
 
-/// The form of `GetRevision` that every version understands: each page carries the revision, even an empty one.
+/// The form in which peers send `GetRevision`: each page carries the revision, even an empty one.
 fn revision_list() -> List {
     let anywhere = Name::parse("any").expect("a valid name");
     List {
@@ -116,10 +114,6 @@ fn can_append_verbatim(request: &Request) -> bool {
     };
     matches!(
         command,
-        Command::Create(_)
-            | Command::CreateUnique(_)
-            | Command::CreateTasks(_)
-            | Command::Settle(_)
-            | Command::Extend(_)
+        Command::CreateTasks(_) | Command::Settle(_) | Command::Extend(_)
     )
 }

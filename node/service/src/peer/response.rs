@@ -1,64 +1,45 @@
 //! A response as peers exchange it, encoded with postcard. Fields and variants may only be appended.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use crate::request::{MemberView, PayloadCopy, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
-use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{ByResource, Encoded, Name, TaskId, TaskView};
+use state::model::{ByResource, Encoded, Name, TaskView};
 use state::query::{QueueCursor, RecordChanges, TaskPage, WorkflowPage};
 
-pub type Task = (LegacyTask, Bytes);
-/// A queue's namespace, name, counters and number of cancelled tasks.
-pub type Queue = (String, String, LegacyCounters, u64);
-/// The fields of `v1::QueueSample`.
-pub type Sample = [u64; 5];
+/// Holds the position of a variant that no member sends. It has no values, so it never decodes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Reserved {}
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerResponse {
     Outcome(Outcome),
-    LegacyClaimed(Vec<Claimed<Task>>),
-    LegacyTask(Box<Task>),
-    LegacyPage(TaskPage<Task>),
-    LegacyStats(LegacyCounters),
-    /// The counters, and the number of cancelled tasks.
-    LegacyCounts(LegacyCounters, u64),
+    Reserved1(Reserved),
+    Reserved2(Reserved),
+    Reserved3(Reserved),
+    Reserved4(Reserved),
+    Reserved5(Reserved),
     Records(Records),
     Changes(RecordChanges),
     Outcomes(Vec<Outcome>),
-    LegacyQueues(Vec<Queue>, Option<QueueCursor>, Vec<Vec<Sample>>),
+    Reserved9(Reserved),
     Members(Vec<MemberView>),
     Queue(Box<Encoded<v1::Queue>>),
-    /// A legacy response, plus one encoded message per item with the fields added after level 1.
-    LegacyExtended(
-        #[serde(deserialize_with = "state::model::nested::deserialize")] Box<PeerResponse>,
-        Vec<Bytes>,
-    ),
+    Reserved12(Reserved),
     Schedules(Schedules),
-    Time {
-        unix_ms: u64,
-    },
-    // From feature level 5 on:
+    Time { unix_ms: u64 },
     Claimed(Vec<Claimed<TaskView>>),
     Task(Box<TaskView>),
     Page(TaskPage),
     Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueueCursor>),
-    Acquired {
-        written: WriteResult,
-        lease_ms: u64,
-    },
-    // From feature level 7 on:
+    Acquired { written: WriteResult, lease_ms: u64 },
     Budgets(Option<ByResource<u64>>),
     Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
     Count(Encoded<v1::CountResponse>),
     Failures(Encoded<v1::ListFailuresResponse>),
-    EndedLeases(Vec<TaskId>),
-    QueueDeleted {
-        outcome: Box<Outcome>,
-        tasks: u64,
-    },
+    CheckedLeases(Encoded<v1::CheckLeasesResponse>),
+    QueueDeleted { outcome: Box<Outcome>, tasks: u64 },
     Payloads(Vec<PayloadCopy>),
     Workflow(Box<WorkflowPage>),
     Workers(Encoded<v1::ListWorkersResponse>),
@@ -66,7 +47,6 @@ pub enum PeerResponse {
     Groups(Encoded<v1::ListGroupsResponse>),
 }
 
-/// The format from feature level 5 on.
 impl From<Response> for PeerResponse {
     fn from(response: Response) -> PeerResponse {
         match response {
@@ -93,14 +73,45 @@ impl From<Response> for PeerResponse {
             Response::Workflow(page) => Self::Workflow(page),
             Response::Workflows(page, next) => Self::Workflows(page, next),
             Response::Groups(page) => Self::Groups(page),
-            Response::EndedLeases(ids) => Self::EndedLeases(ids),
+            Response::CheckedLeases(checked) => Self::CheckedLeases(Encoded(checked)),
             Response::QueueDeleted { outcome, tasks } => Self::QueueDeleted { outcome, tasks },
         }
     }
 }
 
+impl From<PeerResponse> for Response {
+    fn from(response: PeerResponse) -> Response {
+        match response {
+            PeerResponse::Outcome(outcome) => Self::Outcome(outcome),
+            PeerResponse::Outcomes(outcomes) => Self::Outcomes(outcomes),
+            PeerResponse::Acquired { written, lease_ms } => Self::Acquired { written, lease_ms },
+            PeerResponse::Claimed(tasks) => Self::Claimed(tasks),
+            PeerResponse::Task(task) => Self::Task(task),
+            PeerResponse::Page(page) => Self::Page(page),
+            PeerResponse::Queue(queue) => Self::Queue(queue),
+            PeerResponse::Queues(queues, next) => Self::Queues(queues, next),
+            PeerResponse::Records(records) => Self::Records(records),
+            PeerResponse::Changes(changes) => Self::Changes(changes),
+            PeerResponse::Schedules(schedules) => Self::Schedules(schedules),
+            PeerResponse::Members(members) => Self::Members(members),
+            PeerResponse::Time { unix_ms } => Self::Time { unix_ms },
+            PeerResponse::Budgets(budgets) => Self::Budgets(budgets),
+            PeerResponse::Namespaces(namespaces, next) => Self::Namespaces(namespaces, next),
+            PeerResponse::Payloads(copies) => Self::Payloads(copies),
+            PeerResponse::Workflow(page) => Self::Workflow(page),
+            PeerResponse::Workflows(page, next) => Self::Workflows(page, next),
+            PeerResponse::Groups(page) => Self::Groups(page),
+            PeerResponse::CheckedLeases(Encoded(checked)) => Self::CheckedLeases(checked),
+            PeerResponse::QueueDeleted { outcome, tasks } => Self::QueueDeleted { outcome, tasks },
+            PeerResponse::Workers(Encoded(workers)) => Self::Workers(workers),
+            PeerResponse::Count(Encoded(count)) => Self::Count(count),
+            PeerResponse::Failures(Encoded(failures)) => Self::Failures(failures),
+        }
+    }
+}
+
 /// Peers send a revision as an empty page of tasks.
-pub fn revision_page<T>(revision: u64) -> TaskPage<T> {
+fn revision_page(revision: u64) -> TaskPage {
     TaskPage {
         tasks: Vec::new(),
         next_after_seq: 0,

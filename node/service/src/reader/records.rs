@@ -79,7 +79,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_is_empty_only_if_no_record_remains() {
-        let mut world = World::of_records_with(Limits {
+        let mut world = World::with(Limits {
             tick_items_max: 1,
             ..Limits::default()
         });

@@ -1,25 +1,18 @@
 //! Computes a schedule's next tick from a cron expression and time zone, or from a fixed interval.
-//!
-//! Across daylight saving changes, each local time fires once: a skipped time right after the change, and a repeated
-//! time on its first occurrence. With `*` or a step in the hour field, the schedule follows the wall clock instead:
-//! skipped times do not fire, and repeated times fire twice.
 
 use std::sync::LazyLock;
 
 use cronexpr::{Crontab, parse_crontab};
-use jiff::civil::DateTime;
-use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
-use jiff::{Timestamp, ToSpan};
+use jiff::Timestamp;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 use taskstore_proto::v1;
 
 use limits::{NOT_BEFORE_AHEAD_MS_MAX, SCHEDULE_EVERY_MS_MIN};
+use settings::daylight_saving;
 use state::validate::{Invalid, REQUEST};
 
 /// The bundled time zone database. System databases differ between images, and some are incomplete.
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
-
-/// Ends the search, after decades, for a schedule whose times are all skipped by daylight saving.
-const CLOCK_CHANGES_MAX: usize = 64;
 
 const FIELDS: [&str; 5] = [
     "a minute (0-59)",
@@ -69,7 +62,7 @@ struct Cron {
     /// The schedule in local time, parsed as if the zone were UTC.
     fields: Crontab,
     zone: TimeZone,
-    follows_clock: bool,
+    hour: String,
 }
 
 impl Cron {
@@ -88,72 +81,26 @@ impl Cron {
         let days = days.map(|day| if day == "L" { "L,31" } else { day });
         let days = days.collect::<Vec<&str>>().join(",");
         *day = days;
-        let follows_clock = hour.contains(['*', '/']);
+        let hour = hour.clone();
         let Some(zone) = time_zone(zone) else {
             let constraint = "must be an IANA time zone, such as Europe/Berlin, got";
             return invalid("time_zone", format!("{constraint} {zone}"));
         };
         match parse_crontab(&format!("{} UTC", fields.join(" "))) {
-            Ok(fields) => Ok(Cron {
-                fields,
-                zone,
-                follows_clock,
-            }),
+            Ok(fields) => Ok(Cron { fields, zone, hour }),
             Err(_) => invalid("cron", describe_malformed(&fields)),
         }
     }
 
     fn next(&self, after_ms: u64) -> Result<u64, Invalid> {
         let after = Timestamp::from_millisecond(after_ms as i64).ok();
-        let next = after.and_then(|after| match self.follows_clock {
-            true => self.next_wall_clock(after),
-            false => self.next_once(after),
-        });
+        let in_utc = |after: Timestamp| Some(self.fields.find_next(after).ok()?.timestamp());
+        let next = after
+            .and_then(|after| daylight_saving::next_tick(&self.hour, &self.zone, after, in_utc));
         match next {
             Some(next) => Ok(next.as_millisecond() as u64),
             None => invalid("cron", "matches no date within the next four years"),
         }
-    }
-
-    fn next_local(&self, after: DateTime) -> Option<DateTime> {
-        let after = Offset::UTC.to_timestamp(after).ok()?;
-        Some(self.fields.find_next(after).ok()?.datetime())
-    }
-
-    /// The next tick if each local time fires once.
-    fn next_once(&self, after: Timestamp) -> Option<Timestamp> {
-        let mut local = self.zone.to_datetime(after);
-        loop {
-            local = self.next_local(local)?;
-            let moments = self.zone.to_ambiguous_timestamp(local);
-            let mut moment = moments.earlier().ok()?;
-            if let AmbiguousOffset::Gap { .. } = moments.offset() {
-                // The earlier instant precedes the change that skips this local time.
-                moment = self.zone.following(moment).next()?.timestamp();
-            }
-            if moment > after {
-                return Some(moment);
-            }
-        }
-    }
-
-    /// The next tick if the schedule follows the wall clock.
-    fn next_wall_clock(&self, after: Timestamp) -> Option<Timestamp> {
-        let mut changes = self.zone.following(after);
-        let mut offset = self.zone.to_offset(after);
-        let mut local = offset.to_datetime(after);
-        for _ in 0..CLOCK_CHANGES_MAX {
-            let moment = offset.to_timestamp(self.next_local(local)?).ok()?;
-            match changes.next() {
-                Some(change) if change.timestamp() <= moment => {
-                    offset = change.offset();
-                    // The local time right after the change can match too.
-                    local = offset.to_datetime(change.timestamp()) - 1.second();
-                }
-                _ => return Some(moment),
-            }
-        }
-        None
     }
 }
 

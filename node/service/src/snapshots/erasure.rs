@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{CLEANUP_INTERVAL, CheckTrigger, Job, SnapshotError};
 use limits::ERASURE_INTERVAL_MS;
 use state::State;
-use state::model::Feature;
+use state::model::Level;
 
 const INTERVAL: Duration = Duration::from_millis(ERASURE_INTERVAL_MS);
 
@@ -51,10 +51,7 @@ impl Erasure {
 impl Job {
     pub(super) async fn erase_if_due(&mut self, trigger: &mut CheckTrigger, now: Instant) {
         if now >= self.erasure.due_at
-            && self
-                .store
-                .read(State::feature_level)
-                .has(Feature::LogErasure)
+            && self.store.read(State::feature_level) >= Level::FIRST_SERVED
         {
             self.erasure.due_at = now + INTERVAL;
             if let Err(error) = self.run_round(trigger).await {

@@ -7,7 +7,7 @@ use super::{A_WHILE_MS, CallResult, Cluster, Serving, claim, create, name, tasks
 use crate::gate::Moment;
 use crate::request::{ChangesAfter, Error, LocalRequest, Origin, Request, UnavailableCause};
 use state::commands::{Command, Drain};
-use state::model::{Encoded, Level};
+use state::model::Encoded;
 
 fn watch() -> Request {
     let query = ChangesAfter {
@@ -27,7 +27,6 @@ fn watch() -> Request {
 async fn waiting() -> (Cluster, [JoinHandle<CallResult>; 2]) {
     let cluster = Cluster::start(1).await;
     cluster.serving_leader().await;
-    cluster.raise_level(1, Level::LATEST).await;
     let polls = [claim("early", A_WHILE_MS), watch()];
     let polls = polls.map(|poll| cluster.spawn_call(1, poll, Origin::Client));
     cluster.parked(1, 2).await;
@@ -99,7 +98,6 @@ async fn a_write_just_before_a_late_seal_is_not_acknowledged() {
     let leader = cluster.serving_leader().await;
     let service = &cluster.member(leader).application;
     let propose = async |command| service.propose(command, Instant::now() + super::SOON).await;
-    propose(Command::SetLevel(Level::LATEST)).await.unwrap();
     service.gate().clearance().grant(Moment::now());
     propose(Command::SetTakeover(Some(Box::new(Encoded::default()))))
         .await

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use taskstore_proto::v1;
 
-use crate::peer::response::{PeerResponse, Task};
+use crate::peer::response::PeerResponse;
+use crate::peer::{decode_request, decode_response, encode_request, encode_response};
 use crate::request::*;
 use state::commands::{
     BulkProgress, Claimed, Command, Condition, Delete, Effect, Outcome, Settled, Write, WriteResult,
 };
-use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token,
 };
@@ -16,33 +16,6 @@ use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
 use storage::types::MemberId;
-
-pub(crate) fn task() -> Task {
-    let view = LegacyTask {
-        seq: 1,
-        namespace: name("ns"),
-        queue: name("q"),
-        id: id("t1"),
-        kind: "mail".into(),
-        content_type: "text/plain".into(),
-        priority: 2,
-        not_before_ms: 3,
-        lease_ms: 4,
-        attempts_max: 5,
-        state: TaskState::Running,
-        attempts: 6,
-        abandonments: 7,
-        created_ms: 8,
-        finished_ms: 9,
-        token: 10,
-        result: Bytes::from_static(b"r"),
-        error: "e".into(),
-        payload_bytes: 11,
-        payload_hash: [12; 16],
-        revision: 13,
-    };
-    (view, Bytes::from_static(b"p"))
-}
 
 fn requests(golden: &mut Golden) {
     let claim = claim_of(&["q"], "c1", 2);
@@ -80,26 +53,6 @@ fn requests(golden: &mut Golden) {
     );
 }
 
-fn responses(golden: &mut Golden) {
-    let mut ok = |what: &str, response| golden.line(what, Ok::<PeerResponse, Error>(response));
-    ok("answer/outcome", PeerResponse::Outcome(Outcome::Done));
-    let claimed = Claimed {
-        task: task(),
-        token: Token(2),
-        lease_ms: 3,
-    };
-    ok("answer/claimed", PeerResponse::LegacyClaimed(vec![claimed]));
-    ok("answer/task", PeerResponse::LegacyTask(Box::new(task())));
-    let page = TaskPage {
-        tasks: vec![task()],
-        next_after_seq: 1,
-        revision: 2,
-    };
-    ok("answer/page", PeerResponse::LegacyPage(page));
-    let stats = LegacyCounters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
-    ok("answer/queue_stats", PeerResponse::LegacyStats(stats));
-}
-
 fn errors(golden: &mut Golden) {
     let mut error = |what: &str, error| golden.line(what, Err::<PeerResponse, Error>(error));
     let rejection = Rejection::TaskNotFound { id: id("t1") };
@@ -129,7 +82,6 @@ fn errors(golden: &mut Golden) {
     error("error/too_large", Error::TooLarge { bound });
 }
 
-/// Requests from feature level 2 on.
 fn records(golden: &mut Golden) {
     let key = Key::parse("a/b").unwrap();
     let write = Write {
@@ -186,11 +138,8 @@ fn records(golden: &mut Golden) {
     );
 }
 
-/// Added at feature level 2.
 fn of_level_2(golden: &mut Golden) {
     let ok = Ok::<PeerResponse, Error>;
-    let counts = PeerResponse::LegacyCounts(LegacyCounters::default(), 14);
-    golden.line("2/answer/queue_counts", ok(counts));
     let position = QueueCursor {
         namespace: "ns".into(),
         queue: "r".into(),
@@ -201,15 +150,12 @@ fn of_level_2(golden: &mut Golden) {
     };
     let list = ListQueues {
         filter,
-        from: position.clone(),
+        from: position,
         page_size: 3,
         samples: crate::request::Samples::Recent,
     };
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);
-    let queues = vec![("ns".into(), "q".into(), LegacyCounters::default(), 14)];
-    let queues = PeerResponse::LegacyQueues(queues, Some(position), vec![vec![[1, 2, 3, 4, 5]]]);
-    golden.line("2/answer/queues", ok(queues));
     let actual = MemberStatus {
         leads: true,
         ready: true,
@@ -227,7 +173,6 @@ fn of_level_2(golden: &mut Golden) {
     golden.line("2/answer/members", ok(PeerResponse::Members(vec![member])));
 }
 
-/// Added at feature level 3.
 fn of_level_3(golden: &mut Golden) {
     let ok = Ok::<PeerResponse, Error>;
     let (namespace, queue) = (name("ns"), name("q"));
@@ -241,9 +186,6 @@ fn of_level_3(golden: &mut Golden) {
         ..v1::Queue::default()
     };
     golden.line("3/answer/queue", ok(Response::queue(queue).into()));
-    let first = Box::new(PeerResponse::LegacyTask(Box::new(task())));
-    let more = PeerResponse::LegacyExtended(first, vec![Bytes::from_static(&[1, 2])]);
-    golden.line("3/answer/more", ok(more));
     golden.line("3/request/tell_time", Request::GetTime);
     golden.line("3/answer/time", ok(PeerResponse::Time { unix_ms: 300 }));
 }
@@ -397,7 +339,7 @@ fn of_level_10(golden: &mut Golden) {
     }
 }
 
-pub(crate) fn acquired() -> Response {
+fn acquired() -> Response {
     let written = WriteResult {
         done: true,
         revision: 1,
@@ -414,7 +356,8 @@ pub(crate) fn acquired() -> Response {
 fn forwarded_requests_and_responses_keep_their_encoding() {
     let mut golden = Golden::default();
     requests(&mut golden);
-    responses(&mut golden);
+    let done = PeerResponse::Outcome(Outcome::Done);
+    golden.line("answer/outcome", Ok::<_, Error>(done));
     errors(&mut golden);
     records(&mut golden);
     of_level_2(&mut golden);
@@ -426,4 +369,30 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_9(&mut golden);
     of_level_10(&mut golden);
     golden.check(include_str!("golden.txt"));
+}
+
+#[test]
+fn the_revision_travels_as_an_empty_page() {
+    let request = Request::GetRevision;
+    let body = encode_request(&request);
+    let list = b"\x03\x03any\x03any\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00";
+    assert_eq!(&body[..], list);
+    assert_eq!(decode_request(&body), Ok((request.clone(), None)));
+    let page = [0, 17, 0, 0, 7];
+    assert_eq!(encode_response(Ok(Response::Revision(7))), page[..]);
+    assert_eq!(
+        decode_response(&request, &page).unwrap(),
+        Response::Revision(7)
+    );
+}
+
+#[test]
+fn a_response_at_a_reserved_position_does_not_decode() {
+    for position in [1, 2, 3, 4, 5, 9, 12] {
+        let body = [0, position, 0, 0, 7];
+        assert!(
+            decode_response(&Request::GetRevision, &body).is_err(),
+            "{position}"
+        );
+    }
 }

@@ -2,7 +2,7 @@
 
 mod gate;
 mod golden;
-mod legacy;
+mod level;
 mod partition;
 mod slow_follower;
 mod sustained_load;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message;
 use taskstore_proto::v1;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 
 use crate::claims::Grant;
 use crate::error::AttemptError;
+use crate::level::is_prepared;
 use crate::metrics::Metrics;
 use crate::pool::{Pool, Priority};
 use crate::request::{
@@ -36,8 +38,9 @@ use state::commands::{
     Acquire, Action, Claim, Claimed, Command, Effect, ExtendLease, HeldLease, Lease, Outcome,
     Settle, SettleAction, Target, TaskAction, TaskFilter,
 };
-use state::legacy::LegacyCreate;
-use state::model::{CreateTasks, Key, Level, Name, NewTask, Rejection, TaskId, TaskView, Token};
+use state::model::{
+    Budget, ByResource, CreateTasks, Creation, Key, Level, Name, Rejection, TaskId, TaskView, Token,
+};
 use state::query::{Selection, TaskPage};
 use state::testing::records::{is_at, put, write};
 use state::testing::{claim_of, creation};
@@ -79,22 +82,30 @@ fn name(text: &str) -> Name {
 }
 
 pub fn create_with(ids: &[String], lease_ms: u64, payload: &[u8]) -> Command {
-    let task = |id: &String| NewTask {
-        id: TaskId::parse(id).unwrap(),
-        kind: String::new(),
-        content_type: String::new(),
-        priority: 0,
-        not_before_ms: 0,
-        lease_ms,
-        attempts_max: 3,
-        payload_hash: state::model::payload_hash(payload),
-        payload: Bytes::copy_from_slice(payload),
+    let task = |id: &String| {
+        let task = v1::NewTask {
+            id: id.clone(),
+            lease_ms,
+            max_attempts: 3,
+            payload: Bytes::copy_from_slice(payload),
+            ..Default::default()
+        };
+        let message = task.encode_to_vec().into();
+        Creation::from_message(task, message)
     };
-    Command::Create(LegacyCreate {
+    Command::CreateTasks(CreateTasks {
         namespace: name("n"),
         queue: name("q"),
         tasks: ids.iter().map(task).collect(),
     })
+}
+
+/// No test reaches these budgets.
+fn set_budgets() -> Command {
+    Command::SetBudgets(ByResource::from_fn(|_| Budget {
+        bytes: 1 << 40,
+        member_id: id(1).0,
+    }))
 }
 
 fn create(id: &str) -> Request {
@@ -106,8 +117,8 @@ fn claim(claim_id: &str, wait_ms: u64) -> Request {
         claim: Claim {
             namespace: name("n"),
             queues: vec![name("q"), name("other")],
-            tasks_max: 10,
-            bytes_max: 1 << 20,
+            max_tasks: 10,
+            max_bytes: 1 << 20,
             lease_ms: 0,
             claim_id: claim_id.into(),
             worker: String::new(),
@@ -148,8 +159,6 @@ pub trait Serving {
     fn last_applied(&self, n: u64) -> u64;
     /// Waits until `holds` returns true, checking after each applied entry.
     async fn until(&self, n: u64, holds: impl Fn() -> bool);
-    /// Waits for every member, because each checks a request against the level that it has applied.
-    async fn raise_level(&self, leader: u64, level: Level);
     async fn parked(&self, n: u64, count: u64);
 }
 
@@ -171,6 +180,15 @@ impl Serving for Cluster {
 
     async fn serving_leader(&self) -> u64 {
         let leader = self.leader().await;
+        if !self.member(leader).store.read(is_prepared) {
+            for command in [Command::SetLevel(Level::LATEST), set_budgets()] {
+                self.call(leader, Request::Write(command)).await.unwrap();
+            }
+            for &n in self.running.keys() {
+                self.until(n, || self.member(n).store.read(is_prepared))
+                    .await;
+            }
+        }
         self.call(leader, claim("nobody", 0)).await.unwrap();
         leader
     }
@@ -200,15 +218,6 @@ impl Serving for Cluster {
         let mut progress = self.member(n).store.progress();
         let held = progress.wait_for(|_| holds());
         tokio::time::timeout(SOON, held).await.unwrap().unwrap();
-    }
-
-    async fn raise_level(&self, leader: u64, level: Level) {
-        let raised = self.call(leader, Request::Write(Command::SetLevel(level)));
-        raised.await.unwrap();
-        for &n in self.running.keys() {
-            let applied = || self.member(n).store.read(|state| state.feature_level());
-            self.until(n, || applied() >= level).await;
-        }
     }
 
     async fn parked(&self, n: u64, count: u64) {
@@ -241,7 +250,7 @@ async fn undelivered_tasks_are_released_without_counting_an_attempt() {
             .is_some_and(|task| task.attempts == 0)
     };
     cluster.until(leader, back).await;
-    assert_eq!(cluster.view(leader, "a").unwrap().abandonments, 0);
+    assert_eq!(cluster.view(leader, "a").unwrap().lease_expirations, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -433,12 +442,11 @@ async fn an_idle_store_writes_only_one_tick_per_deadline() {
     let claimed_at = cluster.last_applied(leader);
     let idle = cluster.spawn_call(leader, claim("idle", A_WHILE_MS), Origin::Client);
     cluster.parked(leader, 1).await;
-    // Until the lease has expired, only one entry is written: the tick that ends the lease. The idle claim
-    // takes the task.
-    let abandoned = || cluster.view(leader, "a").unwrap().abandonments == 1;
+    // One tick ends the lease, and one its backoff. The third entry is the idle claim, which takes the task.
+    let abandoned = || cluster.view(leader, "a").unwrap().lease_expirations == 1;
     cluster.until(leader, abandoned).await;
     assert_eq!(tasks(idle.await.unwrap()).len(), 1);
-    assert_eq!(cluster.last_applied(leader), claimed_at + 2);
+    assert_eq!(cluster.last_applied(leader), claimed_at + 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -475,31 +483,6 @@ async fn one_nearly_full_disk_rejects_creates_everywhere_but_not_settles() {
     own.send_modify(|facts| facts.disk_high_water = false);
     while cluster.call(leader, create("c")).await.is_err() {
         tokio::task::yield_now().await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_extended_id_is_rejected_until_all_members_support_it() {
-    let cluster = Cluster::start(3).await;
-    let leader = cluster.serving_leader().await;
-    let get = Request::Get {
-        namespace: name("n"),
-        id: TaskId::parse("user:42").unwrap(),
-        with_payload: false,
-    };
-    let members = [leader, cluster.follower(leader)];
-    for n in members {
-        for request in [create("user:42"), get.clone()] {
-            let rejected = Err(Error::Rejected(Rejection::FeatureNotActive {
-                level: Level(2),
-            }));
-            assert_eq!(cluster.call(n, request).await, rejected);
-        }
-    }
-    cluster.raise_level(leader, Level(2)).await;
-    for n in members {
-        cluster.call(n, create("user:42")).await.unwrap();
-        cluster.call(n, get.clone()).await.unwrap();
     }
 }
 
@@ -586,11 +569,17 @@ async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
     let leader = cluster.leader_alone().await;
     let proposer = cluster.member(leader).application.proposer();
     let log_end = || cluster.member(leader).consensus.metrics().last_log_index;
-    let before = log_end();
-    let _on_its_way = proposer.propose(create_with(&["a".to_owned()], 60_000, b""));
-    // A later command could otherwise still join the entry.
-    while log_end() == before {
-        tokio::task::yield_now().await;
+    // After a slow commit, a command does not wait for the entry before it. It always waits for a full pipeline.
+    let full = log_end().map(|index| index + limits::ENTRIES_IN_FLIGHT_MAX as u64);
+    let (small, mut on_their_way) = (create_with(&["a".to_owned()], 60_000, b""), Vec::new());
+    let mut before = log_end();
+    while before < full {
+        let propose = |_| proposer.propose(small.clone()).unwrap();
+        on_their_way.extend((0..PIPELINED_COMMANDS_MIN).map(propose));
+        while log_end() == before {
+            tokio::task::yield_now().await;
+        }
+        before = log_end();
     }
     let outcome = cluster.call(leader, create("b")).await;
     assert!(
@@ -654,7 +643,6 @@ async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_lar
 async fn a_leader_without_memory_rejects_a_forwarded_conflict_with_a_large_record() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     let large = write("first", vec![], vec![put("large", &"7".repeat(100_000))]);
     let large = Request::Write(Command::Write(large));
     cluster.call(leader, large).await.unwrap();
@@ -682,13 +670,13 @@ async fn an_entry_is_closed_once_its_claims_may_return_too_many_tasks() {
     let leader = cluster.serving_leader().await;
     let proposer = cluster.member(leader).application.proposer();
     let full = ENTRY_CLAIMED_TASKS_MAX / BATCH_ITEMS_MAX;
-    for (claims, tasks_max, is_repeat, entries) in [
+    for (claims, max_tasks, is_repeat, entries) in [
         (3 * full, 1, false, 1),
         (3 * full, BATCH_ITEMS_MAX, false, 3),
         (3 * full + 1, BATCH_ITEMS_MAX, false, 4),
         (3 * full, 1, true, 3),
     ] {
-        let claim = claim_of(&["q"], "c", tasks_max as u32);
+        let claim = claim_of(&["q"], "c", max_tasks as u32);
         let before = cluster.last_applied(leader);
         let propose = |_| proposer.propose_claim(&claim, is_repeat).unwrap();
         for outcome in Vec::from_iter((0..claims).map(propose)) {
@@ -725,7 +713,6 @@ async fn at_the_waiter_limit_the_namespace_with_the_most_loses_its_oldest_claim(
 async fn a_long_poll_fails_when_the_leader_is_lost() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     let left = cluster.follower(leader);
     let call = ChangesAfter {
         namespace: name("n"),
@@ -755,7 +742,6 @@ async fn a_long_poll_fails_when_the_leader_is_lost() {
 async fn waiting_for_a_deleted_task_returns_immediately() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     cluster.call(leader, create("a")).await.unwrap();
     let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
     let seen = cluster.member(leader).store.read(read).unwrap();
@@ -763,6 +749,7 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
         namespace: name("n"),
         target: Target::Ids(vec![TaskId::parse("a").unwrap()]),
         action: Action::Delete,
+        seen: None,
     });
     cluster.call(leader, Request::Write(delete)).await.unwrap();
     let waits = &cluster.member(leader).application.leader.long_polls;
@@ -776,13 +763,12 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
     const LEASE_MS: u64 = 60_000;
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     let key = Key::parse("lock").unwrap();
     let effect = Effect::Acquire(Acquire {
         key: key.clone(),
         holder: String::new(),
         lease_ms: LEASE_MS,
-        drop: false,
+        ephemeral: false,
     });
     let acquire = |id: &str| Request::WriteRecords {
         write: write(id, Vec::new(), vec![effect.clone()]),
@@ -790,10 +776,9 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
     };
     let follower = cluster.follower(leader);
     let first = cluster.call(follower, acquire("a")).await;
-    let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
-        panic!("no member of level 2 can read {first:?}");
+    let Ok(Response::Acquired { written, .. }) = &first else {
+        panic!("{first:?}");
     };
-    cluster.raise_level(leader, Level(3)).await;
     let token = written.revision;
     // Each retry's entry advances lease time.
     let again = async |n| {
@@ -827,7 +812,6 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
 async fn an_oversized_command_does_not_hide_the_other_outcomes() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     let small = create_with(&["a".to_owned()], 60_000, b"");
     let large = create_with(&["b".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
     let each = Request::WriteEach(vec![small, large.clone()]);
@@ -853,7 +837,6 @@ const MANY: usize = 25_000;
 async fn an_interrupted_bulk_action_reports_its_progress() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level(2)).await;
     let ids: Vec<String> = (0..MANY).map(|number| format!("t{number}")).collect();
     for ids in ids.chunks(BATCH_ITEMS_MAX) {
         let create = Request::Write(create_with(ids, 60_000, b""));
@@ -871,6 +854,7 @@ async fn an_interrupted_bulk_action_reports_its_progress() {
         namespace: name("n"),
         target: Target::Filter(filter),
         action: Action::Cancel,
+        seen: None,
     });
     let acting = cluster.spawn_call(leader, Request::Write(cancel), Origin::Client);
     let is_first_cancelled = || {
@@ -925,61 +909,34 @@ async fn an_early_claim_keeps_waiting_if_nothing_is_created() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn followers_respond_like_the_leader_at_every_level() {
+async fn followers_respond_like_the_leader() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    for level in (1..=Level::LATEST.0).map(Level) {
-        cluster.raise_level(leader, level).await;
-        let id = format!("t{level}");
-        let traced = v1::NewTask {
-            traceparent: "00-1".into(),
-            ..Default::default()
-        };
-        let create = CreateTasks {
-            namespace: name("n"),
-            queue: name("q"),
-            tasks: vec![creation(&id, traced)],
-        };
-        cluster
-            .call(leader, Request::Write(create.at_level(level)))
-            .await
-            .unwrap();
-        let get = Request::Get {
-            namespace: name("n"),
-            id: TaskId::parse(&id).unwrap(),
-            with_payload: true,
-        };
-        let got = cluster.call(follower, get.clone()).await.unwrap();
-        assert_eq!(got.carried()[0].bytes().is_empty(), level < Level(5));
-        assert_eq!(cluster.call(leader, get).await, Ok(got), "level {level}");
-        let mut claimed = Vec::new();
-        for n in [follower, leader] {
-            claimed.push(tasks(cluster.call(n, claim(&id, 0)).await).remove(0).task);
-        }
-        assert_eq!(claimed[0], claimed[1], "level {level}");
-        assert_eq!(claimed[0].task.payload, id);
+    let traced = v1::NewTask {
+        traceparent: "00-1".into(),
+        ..Default::default()
+    };
+    let create = Command::CreateTasks(CreateTasks {
+        namespace: name("n"),
+        queue: name("q"),
+        tasks: vec![creation("a", traced)],
+    });
+    cluster.call(leader, Request::Write(create)).await.unwrap();
+    let get = Request::Get {
+        namespace: name("n"),
+        id: TaskId::parse("a").unwrap(),
+        with_payload: true,
+    };
+    let got = cluster.call(follower, get.clone()).await.unwrap();
+    assert!(!got.carried()[0].bytes().is_empty());
+    assert_eq!(cluster.call(leader, get).await, Ok(got));
+    let mut claimed = Vec::new();
+    for n in [follower, leader] {
+        claimed.push(tasks(cluster.call(n, claim("c", 0)).await).remove(0).task);
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_has_not_applied_its_log_never_reports_a_feature_as_inactive() {
-    use crate::Backend;
-    let cluster = Cluster::start(1).await;
-    let member = cluster.member(cluster.serving_leader().await);
-    member.own.send_modify(|facts| facts.ready = false);
-    let deadline = Instant::now() + SOON;
-    let listed = member
-        .application
-        .call(Request::ListMembers, deadline)
-        .await;
-    for error in [member.application.feature_level().err(), listed.err()] {
-        let cause = UnavailableCause::NotReady;
-        assert!(
-            matches!(error, Some(Error::Unavailable { cause: found, .. }) if found == cause),
-            "{error:?}"
-        );
-    }
+    assert_eq!(claimed[0], claimed[1]);
+    assert_eq!(claimed[0].task.payload, "a");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -987,8 +944,8 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     use state::commands::{ConfigureQueue, SettingsChange};
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    let settings = v1::QueueRules {
-        running_max: 1,
+    let settings = v1::QueueSettings {
+        max_concurrency: 1,
         ..Default::default()
     };
     let set = |change| {
@@ -1006,7 +963,6 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
         .chunks(BATCH_ITEMS_MAX)
         .map(|ids| create_with(ids, 1_000, b""));
     let setup = [
-        Command::SetLevel(Level::LATEST),
         set(SettingsChange::Settings(state::model::Encoded(settings))),
         set(SettingsChange::Paused(true)),
     ];
@@ -1036,11 +992,11 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
             matches!(*outcome, Outcome::Queue(Ok(left)) if left.0.stats.unwrap().available == 1)
         );
     }
-    assert_eq!((queue().paused, queue().rules), (true, Some(settings)));
+    assert_eq!((queue().paused, queue().settings), (true, Some(settings)));
 
     cluster.call(leader, delete).await.unwrap();
     assert_eq!(
-        (queue().paused, queue().rules),
+        (queue().paused, queue().settings),
         (false, Some(Default::default()))
     );
     assert_eq!(member.store.read(|state| state.task_rows()), 0);

@@ -19,11 +19,10 @@ async fn a_full_queue_is_no_verdict_on_a_forward_in_doubt() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    cluster.raise_level(leader, Level::LATEST).await;
     let limit = Command::ConfigureQueue(ConfigureQueue {
         namespace: name("n"),
         queue: name("q"),
-        change: SettingsChange::Settings(Encoded(v1::QueueRules {
+        change: SettingsChange::Settings(Encoded(v1::QueueSettings {
             max_length: 1,
             ..Default::default()
         })),
@@ -77,7 +76,6 @@ async fn a_leaderless_member_ends_its_long_polls_and_rejects_requests_until_it_h
 async fn a_follower_read_reports_a_leaderless_or_stalled_member() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.serving_leader().await;
-    cluster.raise_level(leader, Level::LATEST).await;
     let (cut_off, stalled) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let is_unhealthy = async |member, min_revision| {
         let (namespace, keys) = (name("n"), vec![Key::parse("k").unwrap()]);

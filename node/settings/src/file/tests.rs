@@ -1,27 +1,29 @@
 //! Tests the parser of `taskstore apply`.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
+
+fn read(yaml: &str) -> Result<Vec<Document>, yaml::Error> {
+    super::read(yaml.as_bytes())
+}
 
 #[test]
 fn only_the_given_settings_are_read() {
     let documents = read(
-        "# comments may stand alone\n---\nqueues:\n  mail:\n    running_max: 5\n    keep: 2d\n    paused: True\n  \
-             index:\n---\nqueues:\n---\nqueues: {mail: {starts_per: default}}\n---\n",
+        "# comments may stand alone\n---\nqueues:\n  mail:\n    max_concurrency: 5\n    retention: 2d\n    paused: True\n  \
+             index:\n---\nqueues:\n---\nqueues: {mail: {rate_period: default}}\n---\n",
     );
     let of = |document: Document| -> Vec<(String, Value)> {
-        let queues = document.queues.into_iter().flat_map(|queues| queues.0);
-        let queues = queues.map(|(name, settings)| (name, settings.0.into()));
-        queues.collect()
+        let queues = document.queues.into_iter().flatten();
+        queues.map(|it| (it.name, it.given.values.into())).collect()
     };
     let read: Vec<_> = documents.unwrap().into_iter().map(of).collect();
-    let mail = json!({"running_max": 5, "keep_ms": 172_800_000, "paused": true});
+    let mail = json!({"max_concurrency": 5, "retention_ms": 172_800_000, "paused": true});
     let expected = [
         vec![("mail".into(), mail), ("index".into(), json!({}))],
         vec![],
-        vec![("mail".into(), json!({"starts_per_ms": 0}))],
-        vec![],
+        vec![("mail".into(), json!({"rate_period_ms": 0}))],
     ];
     assert_eq!(read, expected);
 }
@@ -30,8 +32,8 @@ fn schedule(task: &str) -> Value {
     let documents = read(&format!(
         "schedules: {{a: {{every: 15m, task: {{{task}}}}}}}"
     ));
-    let schedules = documents.unwrap().remove(0).schedules.unwrap().0;
-    Value::from(schedules.into_iter().next().unwrap().1.0)
+    let schedules = documents.unwrap().remove(0).schedules;
+    schedules.unwrap().remove(0).given.values.into()
 }
 
 #[test]
@@ -53,8 +55,6 @@ fn a_list_field_takes_a_sequence_or_a_scalar() {
         ("[two words, 1.10]", json!(["two words", "1.10"])),
         ("[]", json!([])),
         ("a b", json!(["a", "b"])),
-        ("2026", json!(["2026"])),
-        ("1.10", json!(["1.10"])),
         ("", Value::Null),
     ] {
         let schedule = schedule(&format!("labels: {yaml}"));
@@ -63,122 +63,99 @@ fn a_list_field_takes_a_sequence_or_a_scalar() {
 }
 
 #[test]
-fn keys_have_a_standard_name_and_an_alias() {
-    let queue = |key: &str, value: &str| {
-        let documents = read(&format!("queues: {{a: {{{key}: {value}}}}}"));
-        Value::from(documents.unwrap().remove(0).queues.unwrap().0.remove(0).1.0)
-    };
-    for (name, alias, value, expected) in [
+fn an_error_names_its_cause_and_its_line() {
+    let queue =
+        |line: &str| format!("queues:\n  mail:\n    retention: 2d\n{line}\n    paused: true\n");
+    let task = |line: &str| format!("schedules:\n  a:\n    task:\n      {line}\n    queue: q\n");
+    for (yaml, cause) in [
         (
-            "max_attempts",
-            "attempts_max",
-            "5",
-            json!({"attempts_max": 5}),
+            queue("    max_concurency: 5"),
+            "unknown field max_concurency (did you mean max_concurrency?)",
+        ),
+        (queue("    retention_ms: 5"), "did you mean retention?"),
+        (queue("    colour: red"), "expected one of"),
+        (
+            queue("    retention: 3d"),
+            "duplicate mapping key `retention`",
         ),
         (
-            "max_lease_expirations",
-            "crashes_max",
-            "5",
-            json!({"crashes_max": 5}),
+            queue("  b: {rate_limit: 1, rateLimit: 2}"),
+            "rate_limit and rateLimit are the same setting",
         ),
         (
-            "backoff_initial",
-            "retry_first",
-            "1s",
-            json!({"retry_ms_first": 1_000}),
+            queue("    maxConcurrency: many"),
+            "maxConcurrency must be an integer",
         ),
-        (
-            "backoff_max",
-            "retry_max",
-            "1s",
-            json!({"retry_ms_max": 1_000}),
-        ),
-        (
-            "max_concurrency",
-            "running_max",
-            "5",
-            json!({"running_max": 5}),
-        ),
-        (
-            "max_group_concurrency",
-            "group_running_max",
-            "5",
-            json!({"group_running_max": 5}),
-        ),
-        ("rate_limit", "starts_max", "5", json!({"starts_max": 5})),
-        (
-            "rate_period",
-            "starts_per",
-            "1s",
-            json!({"starts_per_ms": 1_000}),
-        ),
-        ("retention", "keep", "1s", json!({"keep_ms": 1_000})),
-        (
-            "retention_count",
-            "keep_tasks",
-            "5",
-            json!({"keep_tasks": 5}),
-        ),
+        (queue("    max_concurrency: [5]"), "expected string"),
+        (queue("    ordered: 1"), "ordered must be true or false"),
+        (queue("\tordered: true"), "not a tab"),
+        ("\n\nqueues:\n\tmail:\n".to_owned(), "not a tab"),
+        ("queues:\n  mail: {}\n\n  \tsms:\n".to_owned(), "not a tab"),
+        (queue("  mail:"), "duplicate mapping key `mail`"),
+        (queue("queue:"), "unknown field `queue`"),
+        (task("labels: {b: c}"), "a list such as [a, b] for labels"),
+        (task("labels: 1.10"), "a list such as [a, b] for labels"),
+        (task("expires: 1h"), "unknown field expires"),
+        (task("jsn: 1"), "unknown field jsn (did you mean json?)"),
+        ("\n\n\nqueues: [mail]".to_owned(), "expected mapping"),
+        ("\n\n\nqueues: {a: {".to_owned(), "unclosed"),
     ] {
-        assert_eq!(queue(name, value), expected, "{name}");
-        assert_eq!(queue(alias, value), expected, "{alias}");
+        let error = read(&yaml).unwrap_err();
+        assert!(
+            error.line == 4 && error.cause.contains(cause),
+            "{yaml}: {error}"
+        );
     }
-    let task = json!({"run_ms_max": 1_000, "attempts_max": 3});
-    assert_eq!(schedule("timeout: 1s, max_attempts: 3")["task"], task);
-    assert_eq!(schedule("run_max: 1s, attempts_max: 3")["task"], task);
+}
+
+#[test]
+fn a_rejection_is_traced_to_the_key_as_it_was_written() {
+    let yaml = "schedules:\n  a:\n    queue: q\n    task:\n      maxAttempts: 5000\n";
+    let Entry { line, given, .. } = read(yaml).unwrap().remove(0).schedules.unwrap().remove(0);
+    let rejection = "task.max_attempts must be 0 to 1000, got 5000";
     assert_eq!(
-        schedule("start_by: 1s")["task"],
-        json!({"start_by_ms": 1_000})
+        given.reword(rejection),
+        "maxAttempts must be at most 1000, got 5000"
+    );
+    assert_eq!((line, given.line_of(rejection)), (2, Some(5)));
+    assert_eq!(given.line_of("cron is required"), None);
+}
+
+#[test]
+fn a_file_may_be_in_utf16_or_json() {
+    let text = "\u{feff}{\"schedules\": {\"a\": {\"task\": {\"kind\": \"é\\ud83d\\ude00\"}}}}\r\n";
+    let utf16 = |write: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(write).collect();
+    for bytes in [
+        Vec::from(text),
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+    ] {
+        let schedules = super::read(&bytes[..]).unwrap().remove(0).schedules;
+        assert_eq!(schedules.unwrap()[0].given.values["task"]["kind"], "é😀");
+    }
+    let error = super::read(&b"queues:\n  caf\xe9: {}\n"[..])
+        .unwrap_err()
+        .to_string();
+    assert_eq!(error, "line 2: the text is not valid UTF-8");
+}
+
+#[test]
+fn a_payload_is_read_as_yaml_1_2() {
+    let expected = json!(["no", "0123", "1_000", 5, 1.5, true, null]);
+    assert_eq!(
+        schedule("json: [no, 0123, 1_000, 5, 1.5, true, ~]")["task"]["json"],
+        expected
     );
 }
 
 #[test]
-fn an_error_has_a_position_and_a_suggestion() {
-    let queue = |line: &str| format!("queues:\n  mail:\n    keep: 2d\n    {line}\n");
-    for (yaml, expected_text) in [
-        (
-            queue("max_concurency: 5"),
-            "queues.mail: unknown field max_concurency (did you mean max_concurrency?) at line 4 column 5",
-        ),
-        (queue("retention_ms: 5"), "did you mean retention?"),
-        (queue("colour: red"), "expected one of"),
-        (queue("keep: 3d"), "duplicate key keep at line 4 column 5"),
-        (queue("retention: 3d"), "duplicate key retention"),
-        (
-            "schedules: {a: {task: {labels: {b: c}}}}".to_owned(),
-            "schedules.a.task.labels: invalid type: map, expected a list",
-        ),
-        (
-            "schedules: {a: {task: {expires: 1h}}}".to_owned(),
-            "unknown field expires",
-        ),
-        (
-            queue("running_max: many"),
-            "queues.mail.running_max: must be an integer",
-        ),
-        (
-            queue("running_max: [5]"),
-            "expected a single value at line 4 column 18",
-        ),
-        (
-            queue("paused: 1"),
-            "must be true or false at line 4 column 13",
-        ),
-        (
-            "queue:\n".to_owned(),
-            "unknown field `queue`, expected `queues`",
-        ),
-        ("queues: {a: , a: }".to_owned(), "duplicate key a"),
-        (
-            "schedules: {a: {task: {jsn: 1}}}".to_owned(),
-            "schedules.a.task: unknown field jsn (did you mean json?)",
-        ),
-        ("queues: [mail]".to_owned(), "a map of names to settings"),
-        ("queues: [".to_owned(), "at line"),
-    ] {
-        let error = read(&yaml).unwrap_err().to_string();
-        assert!(error.contains(expected_text), "{yaml}: {error}");
-    }
+fn many_queues_may_share_an_anchor() {
+    let others = (1..20_000).map(|number| format!("  q{number}: {{<<: *shared}}\n"));
+    let yaml = format!(
+        "queues:\n  q0: &shared {{rate_limit: 5}}\n{}",
+        String::from_iter(others)
+    );
+    assert_eq!(read(&yaml).unwrap().remove(0).queues.unwrap().len(), 20_000);
 }
 
 #[test]
@@ -194,14 +171,14 @@ fn null_is_absent_unless_it_is_quoted() {
 
 #[test]
 fn merge_keys_and_exponents_are_read() {
-    let yaml = "queues:\n  a: &a {running_max: 1e+06, keep: 1s}\n  b: &b {running_max: 2, <<: *a}\n  \
-                c: {<<: [*b, *a], keep: null}\n  d: null\n  e: {max_bytes: 1.048576e+07}";
-    let queues = read(yaml).unwrap().remove(0).queues.unwrap().0;
-    let read = Vec::from_iter(queues.into_iter().map(|(_, settings)| settings.0));
+    let yaml = "queues:\n  a: &a {max_concurrency: 1e+06, retention: 1s}\n  b: &b {max_concurrency: 2, <<: *a}\n  \
+                c: {<<: [*b, *a], retention: null}\n  d: null\n  e: {max_bytes: 1.048576e+07}";
+    let queues = read(yaml).unwrap().remove(0).queues.unwrap();
+    let read = Vec::from_iter(queues.into_iter().map(|it| it.given.values));
     let expected = json!([
-        {"running_max": 1_000_000, "keep_ms": 1_000},
-        {"running_max": 2, "keep_ms": 1_000},
-        {"running_max": 2},
+        {"max_concurrency": 1_000_000, "retention_ms": 1_000},
+        {"max_concurrency": 2, "retention_ms": 1_000},
+        {"max_concurrency": 2},
         {},
         {"max_bytes": 10 << 20},
     ]);

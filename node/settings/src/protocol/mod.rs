@@ -2,7 +2,7 @@
 //! the OpenAPI document.
 //!
 //! The JSON mapping differs from the canonical protobuf one:
-//! - Field names are written in snake_case. lowerCamelCase is accepted too, and so is a field's standard name.
+//! - Field names are written in snake_case. lowerCamelCase is accepted too.
 //! - 64-bit integers are numbers, except tokens and revisions, which JavaScript would round.
 //! - Enum values omit the enum's prefix: `RUNNING`, not `TASK_STATE_RUNNING`.
 //! - The fields of a `lease` are flattened into the enclosing message.
@@ -11,7 +11,6 @@
 #[rustfmt::skip]
 mod v1;
 
-pub(crate) use self::v1::STANDARD_NAMES;
 use self::v1::{MESSAGES, METHODS};
 
 #[derive(Debug)]
@@ -28,8 +27,6 @@ pub struct Message {
 pub struct Field {
     pub name: &'static str,
     pub camel_name: &'static str,
-    /// The standard name in snake_case and lowerCamelCase, if it differs and the field occurs in requests.
-    pub aliases: &'static [&'static str],
     pub about: &'static str,
     pub number: u32,
     /// For a flattened lease field, the number of the `lease` field that contains it.
@@ -39,6 +36,8 @@ pub struct Field {
     /// Whether the field has explicit presence, and so no default.
     pub is_optional: bool,
     pub is_required: bool,
+    /// Whether the field must be omitted rather than empty, 0 or null.
+    pub rejects_empty: bool,
     /// Limits as JSON Schema keywords, such as `maximum`.
     pub bounds: &'static [(&'static str, u64)],
 }
@@ -127,11 +126,10 @@ pub fn method(request: &str) -> Option<&'static Method> {
 }
 
 impl Message {
-    /// Accepts the snake_case or the lowerCamelCase name, or an alias.
+    /// Accepts the snake_case or the lowerCamelCase name.
     pub fn field(&self, name: &str) -> Option<&Field> {
-        self.fields.iter().find(|field| {
-            field.name == name || field.camel_name == name || field.aliases.contains(&name)
-        })
+        let mut fields = self.fields.iter();
+        fields.find(|field| field.name == name || field.camel_name == name)
     }
 
     /// Finds the bytes field whose plain JSON alternative is `name`.
@@ -179,8 +177,8 @@ mod tests {
         let task = message("Task");
         assert_eq!(task.field_of_plain("json").unwrap().name, "payload");
         assert_eq!(task.field_of_plain("result_json").unwrap().name, "result");
-        let abandonments = task.field("abandonments").unwrap();
-        assert_eq!(abandonments.about, "Number of lease expirations.");
+        let lease_expirations = task.field("lease_expirations").unwrap();
+        assert_eq!(lease_expirations.about, "Number of lease expirations.");
         let Kind::Name(states) = &task.field("state").unwrap().kind else {
             panic!("{task:?}")
         };

@@ -1,5 +1,7 @@
 //! Administrative actions: retry, cancel or delete tasks, by id, filter or workflow, regardless of who holds their leases.
 
+mod stored;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -7,16 +9,19 @@ use serde::{Deserialize, Serialize};
 use super::outcome::{BulkProgress, Outcome, Settled};
 use crate::data::{State, Tier};
 use crate::model::{
-    Caller, Feature, Level, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState,
+    Caller, Feature, Name, Permission, Phase, Rejection, Seen, Seq, TaskId, TaskRow, TaskState,
 };
 pub use crate::query::TaskFilter;
 use limits::LIST_SCAN_ROWS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "stored::TaskAction", into = "stored::TaskAction")]
 pub struct TaskAction {
     pub namespace: Name,
     pub target: Target,
     pub action: Action,
+    /// The action must not change a task that has changed since. From feature level 11 on.
+    pub seen: Option<Seen>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,37 +49,25 @@ pub enum Action {
     Prune,
     /// Like `Prune` while a step of the workflow is unfinished, and then like `Delete`. From feature level 10 on.
     Purge,
+    /// Like `Run`, but skips a task that has expired. From feature level 11 on.
+    RunUnexpired,
 }
 
 impl Action {
-    /// The action for a cleanup, as opposed to a delete that may be an erasure.
-    pub fn routine_delete(level: Level) -> Action {
-        match level.has(Feature::NeededResults) {
-            true => Action::Prune,
-            false => Action::Delete,
-        }
-    }
-
-    pub fn level(self) -> Level {
-        match self {
-            Action::Run | Action::Cancel | Action::Delete => Feature::TaskActions.level(),
-            Action::Prune => Feature::NeededResults.level(),
-            Action::Purge => Feature::WorkflowActions.level(),
-        }
-    }
-
     /// The action whose tasks this one must look at. Deleting one task may end the need for another.
     pub fn candidates(self) -> Action {
         match self {
             Action::Prune | Action::Purge => Action::Delete,
+            Action::RunUnexpired => Action::Run,
             other => other,
         }
     }
 
-    fn spares(self, state: &State, row: &TaskRow) -> bool {
+    pub fn spares(self, state: &State, row: &TaskRow) -> bool {
         match self {
             Action::Prune => state.is_spared(row),
             Action::Purge => state.is_in_use(row),
+            Action::RunUnexpired => state.is_expired(row),
             Action::Run | Action::Cancel | Action::Delete => false,
         }
     }
@@ -148,7 +141,8 @@ impl ActionPlan {
                         .error
                         .take_if(|_| row.is_stopped() && now.level.has(Feature::WorkflowActions));
                     if reset {
-                        (history.failures, history.abandonments) = (0, 0);
+                        history.failures = 0;
+                        (history.lease_expirations, history.excused_expirations) = (0, 0);
                         history.end_lease(revision);
                     }
                     row.set_history(history);
@@ -186,14 +180,11 @@ impl ActionPlan {
 
 impl State {
     pub(crate) fn act(&mut self, by: Option<&Caller>, act: TaskAction) -> Outcome {
-        let (namespace, action) = (&act.namespace, act.action);
-        match act.target {
-            Target::Ids(ids) => self.act_on_ids(by, namespace, ids, action),
-            Target::Filter(filter) => self.act_on_all(namespace, &filter, None, action),
-            Target::Found(filter, found) => {
-                self.act_on_all(namespace, &filter, Some(&found), action)
-            }
-            Target::Workflow(id) => match self.act_on_workflow(by, namespace, &id, action) {
+        match &act.target {
+            Target::Ids(ids) => self.act_on_ids(by, &act, ids),
+            Target::Filter(filter) => self.act_on_all(&act, filter, None),
+            Target::Found(filter, found) => self.act_on_all(&act, filter, Some(found)),
+            Target::Workflow(id) => match self.act_on_workflow(by, &act, id) {
                 Ok(tasks) => Outcome::ActedOnAll {
                     tasks,
                     next_after_seq: 0,
@@ -203,16 +194,24 @@ impl State {
         }
     }
 
-    fn act_on_ids(
-        &mut self,
-        by: Option<&Caller>,
-        namespace: &Name,
-        ids: Vec<TaskId>,
-        action: Action,
-    ) -> Outcome {
+    fn act_on_ids(&mut self, by: Option<&Caller>, act: &TaskAction, ids: &[TaskId]) -> Outcome {
+        let (namespace, action) = (&act.namespace, act.action);
         let scans = &mut Scans::default();
+        // Acting on one task can change another, which is no news to the caller.
+        let guarded = ids.iter().filter(|_| act.seen.is_some());
+        let rows = guarded.filter_map(|id| self.task(namespace, id));
+        let changed = rows.filter(|row| row.has_changed_since(act.seen));
+        let changed = BTreeSet::from_iter(changed.map(|row| row.seq));
         let results = Vec::from_iter(ids.iter().map(|id| {
             self.check_task(by, Permission::Manage, namespace, id)?;
+            // A resent action that has nothing left to do succeeds.
+            if !changed.is_empty()
+                && let Some(row) = self.task(namespace, id)
+                && changed.contains(&row.seq)
+                && action.changes(self, row)
+            {
+                return Err(Rejection::TaskChanged { id: id.clone() });
+            }
             if action == Action::Cancel {
                 self.cancel_dead_letters(by, namespace, id, scans);
             }
@@ -236,16 +235,17 @@ impl State {
     fn act_on_workflow(
         &mut self,
         by: Option<&Caller>,
-        namespace: &Name,
+        act: &TaskAction,
         id: &TaskId,
-        action: Action,
     ) -> Result<u64, Rejection> {
+        let (namespace, action) = (&act.namespace, act.action);
         self.check_task(by, Permission::Manage, namespace, id)?;
         let row = self
             .task(namespace, id)
             .ok_or_else(|| Rejection::TaskNotFound { id: id.clone() })?;
         let mut steps = self.workflow(row.seq)?;
         self.check_steps(by, Permission::Manage, &steps)?;
+        self.check_steps_unchanged(act, &steps)?;
         let is_finished = |state: &State, seq: Seq| {
             state
                 .tables
@@ -253,7 +253,7 @@ impl State {
                 .get(seq)
                 .is_some_and(|row| row.finished_ms().is_some())
         };
-        if action != Action::Run {
+        if action.candidates() != Action::Run {
             let takes_plain = self.feature_level().has(Feature::WorkflowActions);
             // Parents go first, so that none is released by the end of its children.
             let changed = steps.iter().filter(|seq| {
@@ -280,6 +280,20 @@ impl State {
             }
         }
         Ok(steps.iter().filter(|seq| !is_finished(self, **seq)).count() as u64)
+    }
+
+    /// A retry takes only dead-lettered and cancelled steps, so the others may go on meanwhile.
+    fn check_steps_unchanged(&self, act: &TaskAction, steps: &[Seq]) -> Result<(), Rejection> {
+        let is_affected = |row: &TaskRow| {
+            act.action.candidates() != Action::Run
+                || matches!(row.state(), TaskState::Discarded | TaskState::Cancelled)
+        };
+        let guarded = steps.iter().filter(|_| act.seen.is_some());
+        let mut rows = guarded.filter_map(|seq| self.tables.tasks.get(*seq));
+        match rows.find(|row| is_affected(row) && row.has_changed_since(act.seen)) {
+            Some(row) => Err(Rejection::TaskChanged { id: row.id.clone() }),
+            None => Ok(()),
+        }
     }
 
     /// Cancels a dead-lettered step, or the dead letters that have stopped it, as far as the caller may manage them.
@@ -348,12 +362,12 @@ impl State {
 
     fn act_on_all(
         &mut self,
-        namespace: &Name,
+        act: &TaskAction,
         filter: &TaskFilter,
         among: Option<&[u64]>,
-        action: Action,
     ) -> Outcome {
-        let (plans, next_after_seq) = self.plan_all(namespace, filter, among, action.candidates());
+        let (namespace, action) = (&act.namespace, act.action);
+        let (plans, next_after_seq) = self.plan_all(act, filter, among);
         let mut progress = BulkProgress {
             next_after_seq,
             ..BulkProgress::default()
@@ -385,13 +399,12 @@ impl State {
     /// Scans a queue in creation order, skipping tasks that are already in the requested state.
     fn plan_all(
         &self,
-        namespace: &Name,
+        act: &TaskAction,
         filter: &TaskFilter,
         among: Option<&[u64]>,
-        action: Action,
     ) -> (Vec<(Seq, ActionPlan)>, u64) {
-        let mut plans = Vec::new();
-        let Some(queue) = self.queue_id(namespace, &filter.queue) else {
+        let (mut plans, action) = (Vec::new(), act.action.candidates());
+        let Some(queue) = self.queue_id(&act.namespace, &filter.queue) else {
             return (plans, 0);
         };
         let mut last = filter.after_seq;
@@ -408,6 +421,7 @@ impl State {
                 return (plans, last);
             }
             let row = self.tables.tasks.get(seq);
+            let row = row.filter(|row| !row.has_changed_since(act.seen));
             let wanted = row.filter(|row| row.queue == queue && filter.matches(row, self));
             match wanted.map(|row| plan(self, row, action)) {
                 None | Some(Err(_) | Ok(ActionPlan::Unchanged(_))) => {}
@@ -421,13 +435,15 @@ impl State {
 
 fn plan(state: &State, row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
     use TaskState::*;
-    let (seq, task_state) = (row.seq, row.state());
+    let (seq, task_state, level) = (row.seq, row.state(), state.feature_level());
     let id = || row.id.clone();
     let unchanged = ActionPlan::Unchanged(Settled {
         state: task_state,
         revision: row.revision,
     });
     match (action, task_state) {
+        _ if action.spares(state, row) => Ok(unchanged),
+        (Action::RunUnexpired, _) => plan(state, row, Action::Run),
         (Action::Run, Discarded | Cancelled | Pending) if state.is_held_by_children(row) => {
             Err(Rejection::NeedsSuccess { id: id() })
         }
@@ -441,16 +457,14 @@ fn plan(state: &State, row: &TaskRow, action: Action) -> Result<ActionPlan, Reje
             Ok(ActionPlan::Cancel(seq))
         }
         (Action::Cancel, Cancelled)
-            if row.is_stopped()
-                && row.may_run()
-                && state.feature_level().has(Feature::FinalCancels) =>
+            if row.is_stopped() && row.may_run() && level.has(Feature::FinalCancels) =>
         {
             Ok(ActionPlan::Cancel(seq))
         }
         (Action::Cancel, Discarded)
             if row.may_run()
-                && state.is_step(seq)
-                && state.feature_level().has(Feature::WorkflowActions) =>
+                && (level.has(Feature::CancelDeadLetters)
+                    || level.has(Feature::WorkflowActions) && state.is_step(seq)) =>
         {
             Ok(ActionPlan::Cancel(seq))
         }
@@ -459,7 +473,6 @@ fn plan(state: &State, row: &TaskRow, action: Action) -> Result<ActionPlan, Reje
             id: id(),
             state: task_state,
         }),
-        _ if action.spares(state, row) => Ok(unchanged),
         (Action::Delete | Action::Prune | Action::Purge, _) => {
             Ok(ActionPlan::Delete(seq, task_state))
         }

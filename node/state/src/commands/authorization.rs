@@ -43,11 +43,10 @@ impl State {
         caller: Option<&Caller>,
         change: &ScheduleChange,
     ) -> Result<(), Result<Option<ScheduleRow>, Rejection>> {
-        let (namespace, name, is_delete) = match change {
-            ScheduleChange::Set(set) => (&set.namespace, &set.name, false),
-            ScheduleChange::Delete { namespace, name } => (namespace, name, true),
-            ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => return Ok(()),
+        let Some((namespace, name)) = change.target() else {
+            return Ok(());
         };
+        let is_delete = matches!(change, ScheduleChange::Delete { .. });
         match self.check_schedule_of(caller, Permission::Manage, namespace, name) {
             // Respond as if the schedule did not exist, which is not an error for a delete.
             Err(Rejection::ScheduleNotFound { .. }) if is_delete => Err(Ok(None)),

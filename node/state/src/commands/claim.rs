@@ -17,9 +17,9 @@ pub struct Claim {
     pub namespace: Name,
     /// Tried in order.
     pub queues: Vec<Name>,
-    pub tasks_max: u32,
+    pub max_tasks: u32,
     /// The first task is returned even if it is larger.
-    pub bytes_max: u64,
+    pub max_bytes: u64,
     /// 0 uses each task's own lease duration.
     pub lease_ms: u64,
     /// A retry with the same id gets the same tasks while they are running.
@@ -119,8 +119,8 @@ impl State {
     }
 
     fn choose(&self, namespace: NamespaceId, claim: &Claim) -> ClaimPlan {
-        let tasks_max = (claim.tasks_max.max(1) as usize).min(BATCH_ITEMS_MAX);
-        let tasks_max = (tasks_max as u64).min(self.lease_capacity(namespace)) as usize;
+        let max_tasks = (claim.max_tasks.max(1) as usize).min(BATCH_ITEMS_MAX);
+        let max_tasks = (max_tasks as u64).min(self.lease_capacity(namespace)) as usize;
         let (mut bytes, mut response_bytes) = (0, 0);
         let (mut plan, mut suspects) = (ClaimPlan::default(), 0);
         let mut seen: Vec<QueueId> = Vec::new();
@@ -137,7 +137,7 @@ impl State {
             let dispatch_order =
                 self.index.queues[queue].dispatch_order(&self.tables.tasks, self.new_token.0);
             for row in dispatch_order.take(start_capacity as usize) {
-                if plan.lease.len() == tasks_max || plan.defer.len() == BATCH_ITEMS_MAX {
+                if plan.lease.len() == max_tasks || plan.defer.len() == BATCH_ITEMS_MAX {
                     return plan;
                 }
                 if self.is_expired(row) {
@@ -153,7 +153,7 @@ impl State {
                 }
                 bytes += u64::from(row.payload_bytes);
                 response_bytes += self.response_bytes(row, true);
-                let over = bytes > claim.bytes_max || response_bytes > RESPONSE_BYTES_MAX as u64;
+                let over = bytes > claim.max_bytes || response_bytes > RESPONSE_BYTES_MAX as u64;
                 if over && !plan.lease.is_empty() {
                     return plan;
                 }

@@ -10,8 +10,8 @@ use super::{
 use crate::format::{DecodeError, encode_into};
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
-    AccessRow, Budget, ByResource, Caller, CreateTasks, Creation, Encoded, Feature, Level, Links,
-    Name, NewTask, Quotas, TaskOptions, UniqueKey,
+    AccessRow, Budget, ByResource, Caller, CreateTasks, Creation, Encoded, Level, Links, Name,
+    NewTask, Quotas, UniqueKey,
 };
 
 /// Enough for most commands, excluding payloads.
@@ -147,19 +147,4 @@ pub struct WithCaller {
     pub by: Caller,
     #[serde(deserialize_with = "crate::model::nested::deserialize")]
     pub command: Box<Command>,
-}
-
-impl CreateTasks {
-    /// Picks the command format for a store at this feature level.
-    pub fn at_level(self, level: Level) -> Command {
-        let has = |test: fn(&TaskOptions) -> bool| self.tasks.iter().any(|new| test(&new.options));
-        match level.has(Feature::TaskDetails) {
-            true => Command::CreateTasks(self),
-            false if has(|options| options.links != Links::default()) => {
-                Command::CreateLinked(self)
-            }
-            false if has(|options| options.unique.is_some()) => Command::CreateUnique(self),
-            false => Command::Create(self.with(|new| new.task)),
-        }
-    }
 }

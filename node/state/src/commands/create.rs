@@ -52,7 +52,8 @@ impl CreateRequest<'_> {
             state.index.task(rows, known_namespace?, id)
         };
         if let Some(row) = find(&task.id) {
-            let is_same = Some(row.queue) == known_queue && state.is_same_task(row, &task);
+            let is_same =
+                Some(row.queue) == known_queue && state.is_same_task(row, &task, &options);
             let has_same_options = || {
                 let has_same_links = state.has_links(row, &options.links, find);
                 self.ignores_options
@@ -138,7 +139,7 @@ impl CreateRequest<'_> {
         let seq = Seq(state.tables.meta.last_seq);
         let not_before_ms = WallTime(task.not_before_ms);
         let index = &mut state.index.queues[queue];
-        let attempts_default = index.settings.attempts_max;
+        let attempts_default = index.settings.max_attempts;
         let texts = &mut index.texts;
         let row = TaskRow {
             seq,
@@ -153,7 +154,7 @@ impl CreateRequest<'_> {
             lease_ms: stored_lease_ms(&task),
             queue,
             payload_bytes: task.payload.len() as u32,
-            attempts_max: stored_attempts_max(&task, attempts_default),
+            max_attempts: stored_max_attempts(&task, attempts_default),
             priority: task.priority,
             fresh: InitialPhase::new(not_before_ms, now),
         };
@@ -220,15 +221,17 @@ impl State {
         created
     }
 
-    fn is_same_task(&self, row: &TaskRow, task: &NewTask) -> bool {
-        // A create without `attempts_max` may first have been applied under an older default or other queue settings.
-        let attempts = u32::from(row.attempts_max);
-        let attempts_default = self.index.queues[row.queue].settings.attempts_max;
-        let has_same_attempts = row.attempts_max == stored_attempts_max(task, attempts_default)
-            || task.attempts_max == 0
+    fn is_same_task(&self, row: &TaskRow, task: &NewTask, options: &TaskOptions) -> bool {
+        // A create without `max_attempts` may first have been applied under an older default or other queue settings.
+        let attempts = u32::from(row.max_attempts);
+        let attempts_default = self.index.queues[row.queue].settings.max_attempts;
+        let has_same_attempts = row.max_attempts == stored_max_attempts(task, attempts_default)
+            || task.max_attempts == 0
                 && (attempts == ATTEMPTS_DEFAULT_FIRST
                     || self.feature_level().has(Feature::ResendIgnoresDefault));
-        has_same_attempts && has_same_fields(row, task)
+        let has_same_time = row.not_before_ms.0 == task.not_before_ms
+            || options.delay_ms > 0 && self.feature_level().has(Feature::RelativeDelays);
+        has_same_attempts && has_same_time && has_same_fields(row, task)
     }
 }
 
@@ -244,7 +247,6 @@ fn has_same_fields(row: &TaskRow, task: &NewTask) -> bool {
     *row.texts.kind == *task.kind
         && *row.texts.content_type == *task.content_type
         && row.priority == task.priority
-        && row.not_before_ms.0 == task.not_before_ms
         && row.lease_ms == stored_lease_ms(task)
         && row.payload_bytes as usize == task.payload.len()
         && row.payload_hash == task.payload_hash
@@ -256,12 +258,12 @@ fn stored_lease_ms(task: &NewTask) -> u32 {
 }
 
 /// A task has at most a thousand attempts, which fits in 16 bits.
-fn stored_attempts_max(task: &NewTask, default: u32) -> u16 {
-    let attempts_max = match task.attempts_max {
+fn stored_max_attempts(task: &NewTask, default: u32) -> u16 {
+    let max_attempts = match task.max_attempts {
         0 => default,
         named => named,
     };
-    attempts_max.try_into().unwrap_or(u16::MAX)
+    max_attempts.try_into().unwrap_or(u16::MAX)
 }
 
 /// The timestamp of an id that is a hyphenated UUIDv7.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::data::State;
-use crate::model::{Feature, Level, NamespaceId, QueueId, QueueSettings, SettingsRow};
+use crate::model::{EffectiveSettings, Feature, Level, NamespaceId, QueueId, SettingsRow};
 
 impl State {
     /// Levels only rise, so a lower level is ignored.
@@ -41,7 +41,7 @@ impl State {
         let (now_ms, level) = (self.tables.meta.delay_time_ms, self.feature_level());
         let rows: Vec<Arc<SettingsRow>> = self.tables.settings.values().cloned().collect();
         for row in rows {
-            let rate = |level| QueueSettings::new(&row, &self.limits, level).rate;
+            let rate = |level| EffectiveSettings::new(&row, &self.limits, level).rate;
             let starts = match (rate(before), rate(level)) {
                 (Some(before), Some(rate)) => row.starts.convert(before, rate, now_ms),
                 _ => row.starts.clone(),

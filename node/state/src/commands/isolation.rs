@@ -2,13 +2,14 @@
 //!
 //! When a process dies, all its leases expire together, and the same tasks would meet again until all are
 //! dead-lettered. So a task becomes a suspect after repeated expirations, and a worker gets one suspect at a time. Other
-//! tasks still run beside it, at worst until they become suspects themselves.
+//! tasks still run beside it, at worst until they become suspects themselves. New progress excuses a task's earlier
+//! expirations.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Claim;
 use crate::data::State;
-use crate::model::{Feature, NamespaceId, Seq, sqs};
+use crate::model::{Feature, NamespaceId, Phase, Seq, sqs};
 
 /// Deferred suspects return one by one within this time, so a worker that has finished one soon finds the next.
 const DEFERRAL_MS_MAX: u64 = 5_000;
@@ -35,7 +36,32 @@ impl State {
     /// Delays a suspect that a claim could not take, so that it does not block the tasks behind it.
     pub(super) fn defer(&mut self, seq: Seq) {
         let jitter = xxh3_64_with_seed(&seq.0.to_le_bytes(), self.revision());
-        let delayed = self.now().retryable(1 + jitter % DEFERRAL_MS_MAX);
+        let (now, wait_ms) = (self.now(), 1 + jitter % DEFERRAL_MS_MAX);
+        let delayed = match now.level.has(Feature::ProgressClearsSuspects) {
+            true => Phase::Isolated {
+                until_ms: now.delay_time_ms.after(wait_ms),
+            },
+            false => now.retryable(wait_ms),
+        };
         self.update(seq, |row| row.history_mut().phase = delayed);
+    }
+
+    /// Excuses the task's lease expirations if `progress` is new. A task that starts over and crashes halfway also
+    /// reports progress, so this ends at half of its allowed expirations, while the tasks beside it have some left.
+    pub(super) fn excuse_expirations(&mut self, seq: Seq, progress: &str) {
+        if progress.is_empty() || !self.feature_level().has(Feature::ProgressClearsSuspects) {
+            return;
+        }
+        let is_excusable = self.tables.tasks.get(seq).is_some_and(|row| {
+            let history = row.history();
+            history.excused_expirations < history.lease_expirations
+                && 2 * u32::from(history.lease_expirations) < self.max_lease_expirations(row)
+        });
+        if is_excusable && self.details(seq).is_none_or(|it| *it.progress != *progress) {
+            self.update(seq, |row| {
+                let history = row.history_mut();
+                history.excused_expirations = history.lease_expirations;
+            });
+        }
     }
 }

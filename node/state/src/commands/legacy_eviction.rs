@@ -19,11 +19,6 @@ pub struct Evict {
 }
 
 impl State {
-    /// Whether the command would delete anything.
-    pub fn can_evict(&self, evict: Evict) -> bool {
-        self.next_to_evict(evict).is_some() || self.has_excess_tombstones(evict)
-    }
-
     pub(crate) fn evict(&mut self, evict: Evict) {
         for _ in 0..ROWS_MAX {
             let Some(seq) = self.next_to_evict(evict) else {

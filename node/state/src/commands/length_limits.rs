@@ -46,7 +46,7 @@ impl Growth {
             return None;
         };
         let row = state.tables.tasks.get(*seq)?;
-        let finishes = row.finished_ms().is_none() && row.is_finished_by(action);
+        let finishes = row.finished_ms().is_none() && state.is_finished_by(row, action);
         finishes.then(|| (row.queue, Growth::of_finishing(row)))
     }
 

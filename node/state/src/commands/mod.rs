@@ -5,6 +5,7 @@
 
 mod actions;
 mod apply;
+mod attempts;
 mod authorization;
 mod capacity;
 mod claim;
@@ -16,7 +17,6 @@ mod feature_level;
 mod incarnation;
 mod isolation;
 mod legacy_eviction;
-mod legacy_guard;
 mod length_limits;
 mod lost_payloads;
 mod members;
@@ -37,7 +37,6 @@ pub use self::claim::*;
 pub use self::command::*;
 pub use self::create::*;
 pub use self::legacy_eviction::*;
-pub use self::legacy_guard::*;
 pub use self::members::*;
 pub use self::outcome::*;
 pub use self::queue_settings::*;

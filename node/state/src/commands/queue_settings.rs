@@ -7,7 +7,9 @@ use taskstore_proto::v1;
 
 use super::Outcome;
 use crate::data::{Demand, Footprint, State, Tier};
-use crate::model::{Encoded, GroupRow, Name, Pause, QueueId, Rejection, SettingsRow, charge};
+use crate::model::{
+    Encoded, GroupRow, Name, Pause, QueueId, Rejection, SettingsRow, SettingsUpdate, charge,
+};
 
 /// Creates the queue if it does not exist.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -19,33 +21,35 @@ pub struct ConfigureQueue {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SettingsChange {
-    Settings(Encoded<v1::QueueRules>),
+    Settings(Encoded<v1::QueueSettings>),
     Paused(bool),
     // From feature level 9 on:
     Group(Arc<str>, GroupChange),
     /// Removes the settings of single groups, up to a limit per entry.
     ResetGroups,
+    // From feature level 11 on:
+    Update(SettingsUpdate<v1::QueueSettings>),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum GroupChange {
-    Limits(Encoded<v1::GroupLimits>),
+    Limits(Encoded<v1::GroupSettings>),
     /// A duration of 0 lasts until the group is resumed.
     Pause {
         duration_ms: u64,
     },
     Resume,
+    // From feature level 11 on:
+    Update(SettingsUpdate<v1::GroupSettings>),
 }
 
 impl State {
     pub(crate) fn configure(&mut self, set: &ConfigureQueue) -> Outcome {
         let changed = match &set.change {
-            SettingsChange::Settings(settings) => {
-                self.configure_queue(set, |row, before, state| {
-                    row.settings = settings.clone();
-                    row.starts = state.convert_starts(before, row);
-                })
-            }
+            SettingsChange::Settings(settings) => self.replace_settings(set, settings.0),
+            SettingsChange::Update(update) => update
+                .apply(&self.settings_row(set).settings.0)
+                .and_then(|settings| self.replace_settings(set, settings)),
             SettingsChange::Paused(paused) => {
                 self.configure_queue(set, |row, _, _| row.paused = *paused)
             }
@@ -65,14 +69,54 @@ impl State {
         Outcome::Queue(changed.map(view).map(Encoded).map(Box::new))
     }
 
+    /// Turns an update into the change that replaces all settings, and has the same effect on this state.
+    pub fn resolve_settings(&self, set: &ConfigureQueue) -> Result<SettingsChange, Rejection> {
+        Ok(match &set.change {
+            SettingsChange::Update(update) => {
+                SettingsChange::Settings(Encoded(update.apply(&self.settings_row(set).settings.0)?))
+            }
+            SettingsChange::Group(group, GroupChange::Update(update)) => {
+                let limits = update.apply(&self.group_row_of(set, group).limits.0)?;
+                SettingsChange::Group(group.clone(), GroupChange::Limits(Encoded(limits)))
+            }
+            whole => whole.clone(),
+        })
+    }
+
+    fn settings_row(&self, set: &ConfigureQueue) -> SettingsRow {
+        let queue = self.queue_id(&set.namespace, &set.queue);
+        let row = queue.and_then(|queue| self.tables.settings.get(&queue));
+        row.map_or_else(SettingsRow::default, |row| SettingsRow::clone(row))
+    }
+
+    fn group_row_of(&self, set: &ConfigureQueue, group: &Arc<str>) -> GroupRow {
+        match self.queue_id(&set.namespace, &set.queue) {
+            Some(queue) => self.group_row(queue, group),
+            None => GroupRow {
+                group: group.clone(),
+                ..GroupRow::default()
+            },
+        }
+    }
+
+    fn replace_settings(
+        &mut self,
+        set: &ConfigureQueue,
+        settings: v1::QueueSettings,
+    ) -> Result<(), Rejection> {
+        self.configure_queue(set, |row, before, state| {
+            row.settings = Encoded(settings);
+            row.starts = state.convert_starts(before, row);
+        })
+    }
+
     fn configure_queue(
         &mut self,
         set: &ConfigureQueue,
         change: impl FnOnce(&mut SettingsRow, &SettingsRow, &State),
     ) -> Result<(), Rejection> {
         let queue = self.queue_id(&set.namespace, &set.queue);
-        let before = queue.and_then(|queue| self.tables.settings.get(&queue));
-        let before = before.map_or_else(SettingsRow::default, |row| SettingsRow::clone(row));
+        let before = self.settings_row(set);
         let mut row = before.clone();
         change(&mut row, &before, self);
         let tasks = queue.map_or(0, |queue| self.index.queues[queue].unfinished());
@@ -96,16 +140,11 @@ impl State {
         change: &GroupChange,
     ) -> Result<(), Rejection> {
         let queue = self.queue_id(&set.namespace, &set.queue);
-        let before = match queue {
-            Some(queue) => self.group_row(queue, group),
-            None => GroupRow {
-                group: group.clone(),
-                ..GroupRow::default()
-            },
-        };
+        let before = self.group_row_of(set, group);
         let mut row = before.clone();
         match change {
             GroupChange::Limits(limits) => row.limits = limits.clone(),
+            GroupChange::Update(update) => row.limits = Encoded(update.apply(&row.limits.0)?),
             GroupChange::Pause { duration_ms: 0 } => row.pause = Pause::UntilResumed,
             GroupChange::Pause { duration_ms } => {
                 row.pause = Pause::Until(self.now().delay_time_ms.after(*duration_ms))

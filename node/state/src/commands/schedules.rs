@@ -1,4 +1,4 @@
-//! Sets, deletes and ticks schedules. The commands are persisted as postcard: only append variants and fields.
+//! Sets, pauses, deletes and ticks schedules. The commands are persisted as postcard: only append variants and fields.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use super::{Action, Outcome};
 use crate::data::{Demand, State, Tier};
 use crate::legacy::ticks;
 use crate::model::{
-    DelayTime, Feature, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId,
-    TaskState, WallTime, charge,
+    DelayTime, Feature, LimitKind, Name, NewTask, Rejection, SchedulePause, ScheduleRow,
+    ScheduleTick, TaskId, TaskState, WallTime, charge,
 };
 use limits::SCHEDULE_RETRY_MS;
 
@@ -27,9 +27,38 @@ pub enum ScheduleChange {
     Tick(#[serde(with = "ticks")] Vec<ScheduleTick>),
     /// At most one tick per schedule. From feature level 5 on.
     TickAll(Vec<ScheduleTick>),
+    // From feature level 11 on:
+    /// Like `Set`, but a paused schedule stays paused.
+    Redefine(SetSchedule),
+    Pause {
+        namespace: Name,
+        name: Name,
+    },
+    /// Does nothing unless the schedule has the revision from which the leader computed `next_ms`.
+    Resume {
+        namespace: Name,
+        name: Name,
+        revision: u64,
+        next_ms: u64,
+    },
 }
 
 impl ScheduleChange {
+    /// The namespace and name of the schedule, unless this is a tick.
+    pub fn target(&self) -> Option<(&Name, &Name)> {
+        match self {
+            ScheduleChange::Set(set) | ScheduleChange::Redefine(set) => {
+                Some((&set.namespace, &set.name))
+            }
+            ScheduleChange::Delete { namespace, name }
+            | ScheduleChange::Pause { namespace, name }
+            | ScheduleChange::Resume {
+                namespace, name, ..
+            } => Some((namespace, name)),
+            ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => None,
+        }
+    }
+
     pub fn into_new_tasks(self) -> Vec<NewTask> {
         let (ScheduleChange::Tick(ticks) | ScheduleChange::TickAll(ticks)) = self else {
             return Vec::new();
@@ -65,7 +94,63 @@ impl State {
                 ticks.into_iter().for_each(|tick| self.tick_schedule(tick));
                 Outcome::Done
             }
+            ScheduleChange::Resume {
+                namespace,
+                name,
+                revision,
+                ..
+            } if let Some(row) = self.schedule(&namespace, &name)
+                && row.revision != revision =>
+            {
+                Outcome::Schedule(Ok(Some(ScheduleRow::clone(row))))
+            }
+            ScheduleChange::Redefine(_)
+            | ScheduleChange::Pause { .. }
+            | ScheduleChange::Resume { .. } => match self.resolve_schedule(change) {
+                Ok(whole) => self.change_schedules(whole),
+                Err(rejection) => Outcome::Schedule(Err(rejection)),
+            },
         }
+    }
+
+    /// Turns a change of a schedule's pause, or of all else, into the `Set` that has the same effect on this state.
+    pub fn resolve_schedule(&self, change: ScheduleChange) -> Result<ScheduleChange, Rejection> {
+        let set_paused = |namespace: Name, name: Name, paused, next_ms| {
+            let Some(row) = self.schedule(&namespace, &name) else {
+                return Err(Rejection::ScheduleNotFound { name });
+            };
+            let pause = SchedulePause {
+                paused,
+                by: String::new(),
+            };
+            Ok(SetSchedule {
+                definition: pause.replace_in(&row.definition),
+                namespace,
+                name,
+                next_ms,
+            })
+        };
+        Ok(ScheduleChange::Set(match change {
+            ScheduleChange::Redefine(set) => {
+                let before = self.schedule(&set.namespace, &set.name);
+                match before.map(|row| row.pause()).filter(|pause| pause.paused) {
+                    Some(pause) => SetSchedule {
+                        definition: pause.replace_in(&set.definition),
+                        next_ms: 0,
+                        ..set
+                    },
+                    None => set,
+                }
+            }
+            ScheduleChange::Pause { namespace, name } => set_paused(namespace, name, true, 0)?,
+            ScheduleChange::Resume {
+                namespace,
+                name,
+                next_ms,
+                ..
+            } => set_paused(namespace, name, false, next_ms)?,
+            whole => return Ok(whole),
+        }))
     }
 
     fn set_schedule(&mut self, set: SetSchedule) -> Result<ScheduleRow, Rejection> {

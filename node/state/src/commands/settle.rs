@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::outcome::Settled;
 use crate::data::{State, Tier};
 use crate::model::{
-    Backoff, Caller, Completion, Evicted, Feature, LastSettle, Level, Name, Now, Permission, Phase,
+    Backoff, Caller, Completion, Evicted, Feature, LastSettle, Name, Now, Permission, Phase,
     Rejection, RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use limits::NOT_BEFORE_AHEAD_MS_MAX;
@@ -87,17 +87,6 @@ impl SettleAction {
             _ => 0,
         }
     }
-
-    pub fn level(&self) -> Level {
-        match self {
-            SettleAction::Complete { .. } | SettleAction::Fail { .. } | SettleAction::Release => {
-                Level::FIRST
-            }
-            SettleAction::ReleaseLater { .. } => Feature::Snooze.level(),
-            SettleAction::PauseGroup { .. } => Feature::GroupOverrides.level(),
-            SettleAction::Unhandled { .. } => Feature::UnhandledReleases.level(),
-        }
-    }
 }
 
 impl Settle {
@@ -134,13 +123,23 @@ impl Settle {
         let kind = kind(&action);
         let release = (kind == SettleKind::Release).then(|| action.clone());
         let is_low_on_memory = state.index.result_bytes > state.limits.results_bytes_max / 2;
+        let row = state.tables.tasks.get(seq);
+        let is_final = row.is_some_and(|row| state.is_finished_by(row, &action));
         let settled = state.update(seq, |row| {
             let error_before = match kind {
                 // A release leaves the last error as it is.
                 SettleKind::Release => None,
                 _ => row.history_mut().error.take(),
             };
-            settle_row(row, action, now, backoff, is_low_on_memory, keeps_payload);
+            settle_row(
+                row,
+                action,
+                is_final,
+                now,
+                backoff,
+                is_low_on_memory,
+                keeps_payload,
+            );
             let task_state = row.state();
             let history = row.history_mut();
             let kind = match release {
@@ -223,20 +222,9 @@ impl Extend {
                 });
             }
         });
+        state.excuse_expirations(seq, &plan.progress);
         state.set_progress(seq, &plan.progress);
         until_ms.since(now_ms)
-    }
-}
-
-impl TaskRow {
-    pub(crate) fn is_finished_by(&self, action: &SettleAction) -> bool {
-        match action {
-            SettleAction::Complete { .. } => true,
-            SettleAction::Fail { discard, .. } => {
-                *discard || self.history().failures + 1 >= u32::from(self.attempts_max)
-            }
-            _ => false,
-        }
     }
 }
 
@@ -343,12 +331,13 @@ fn kind(action: &SettleAction) -> SettleKind {
 fn settle_row(
     row: &mut TaskRow,
     action: SettleAction,
+    is_final: bool,
     now: Now,
     backoff: Backoff,
     is_low_on_memory: bool,
     keeps_payload: bool,
 ) {
-    let (seq, is_final) = (row.seq, row.is_finished_by(&action));
+    let seq = row.seq;
     let keeps_payload = keeps_payload && row.payload_bytes > 0;
     let history = row.history_mut();
     match action {

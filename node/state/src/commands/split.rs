@@ -1,6 +1,6 @@
 //! What a split does to both stores: each rejects the other's namespaces, and deletes its copy of them.
 
-use super::{Command, ScheduleChange};
+use super::Command;
 use crate::data::State;
 use crate::legacy::LegacyCreate;
 use crate::model::{Feature, Name, NamespaceId, Namespaces, Ownership, Rejection, Split};
@@ -9,8 +9,7 @@ impl Command {
     /// Fails if the store serves none of the command's namespaces. Settles and ticks are also checked one by one.
     pub fn check_owner(&self, ownership: &Ownership) -> Result<(), Rejection> {
         let namespace = match self {
-            Command::Create(LegacyCreate { namespace, .. })
-            | Command::Schedule(ScheduleChange::Delete { namespace, .. }) => namespace,
+            Command::Create(LegacyCreate { namespace, .. }) => namespace,
             Command::CreateUnique(create)
             | Command::CreateLinked(create)
             | Command::CreateTasks(create) => &create.namespace,
@@ -19,7 +18,7 @@ impl Command {
             Command::Act(act) => &act.namespace,
             Command::Write(write) => &write.namespace,
             Command::ConfigureQueue(set) => &set.namespace,
-            Command::Schedule(ScheduleChange::Set(set)) => &set.namespace,
+            Command::Schedule(change) if let Some((namespace, _)) = change.target() => namespace,
             Command::Settle(settles) => {
                 let namespaces = settles.iter().map(|settle| &settle.lease.namespace);
                 return any_owned(namespaces.map(|namespace| ownership.check(namespace)));
@@ -36,7 +35,7 @@ impl Command {
             | Command::SetBudgets(_)
             | Command::SetQuotas(_)
             | Command::LosePayloads(_)
-            | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
+            | Command::Schedule(_) => {
                 return Ok(());
             }
         };

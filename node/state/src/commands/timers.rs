@@ -1,11 +1,11 @@
 //! Timers: leases expire, attempts time out and delayed tasks become due. They run at the start of each entry, for at
 //! most `tick_items_max` items of each kind.
 
+use super::attempts::AfterExpiration;
 use super::settle::{Settle, SettleAction, SettlePlan};
 use crate::data::State;
 use crate::index::first_until;
 use crate::model::{Feature, LeaseTime, Seq, WallTime, failure};
-use limits::ABANDONMENTS_MAX;
 
 /// The earliest time on each clock at which a timer fires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -94,31 +94,31 @@ impl State {
             return;
         }
         let now = self.now();
-        let settings = self.settings_of(seq);
+        let Some(next) = self
+            .tables
+            .tasks
+            .get(seq)
+            .map(|row| self.after_expiration(row))
+        else {
+            return;
+        };
         let ended = self.update(seq, |row| {
-            let (max, wait_ms) = match now.level.has(Feature::LeaseExpirationBackoff) {
-                true => {
-                    let max = ABANDONMENTS_MAX.max(row.attempts_max.into());
-                    let crashes = row.history().abandonments + 1;
-                    let wait_ms = settings.backoff.wait_ms(crashes, seq);
-                    (settings.crashes_max.unwrap_or(max), wait_ms)
-                }
-                false => (ABANDONMENTS_MAX, 0),
-            };
             let history = row.history_mut();
-            history.abandonments += 1;
-            let error_before = match history.abandonments >= max {
-                true => {
-                    history.phase = now.discarded();
+            history.lease_expirations = history.lease_expirations.saturating_add(1);
+            let error: Option<Box<str>>;
+            (history.phase, error) = match next {
+                AfterExpiration::TooMany(max) => {
                     let error = failure::too_many_expirations(now.level, max);
-                    Some(history.error.replace(error.into()))
+                    (now.discarded(), Some(error.into()))
                 }
-                false => {
-                    history.phase = now.retryable(wait_ms);
+                AfterExpiration::TooLate => (now.discarded(), Some(failure::LEASE_EXPIRED.into())),
+                AfterExpiration::Retry { wait_ms } => {
                     let is_recorded = now.level.has(Feature::ExpirationErrors);
-                    is_recorded.then(|| history.error.replace(failure::LEASE_EXPIRED.into()))
+                    let error = is_recorded.then(|| failure::LEASE_EXPIRED.into());
+                    (now.retryable(wait_ms), error)
                 }
             };
+            let error_before = error.map(|error| history.error.replace(error));
             (row.queue, error_before)
         });
         let Some((queue, error_before)) = ended else {

@@ -10,7 +10,7 @@ impl History {
         let delay_s = u16::try_from(delay_ms.div_ceil(1_000)).unwrap_or(u16::MAX);
         Unhandled {
             waited_s: before.waited_s.saturating_add(delay_s),
-            has_started: before.has_started || self.abandonments > 0,
+            has_started: before.has_started || self.lease_expirations > 0,
         }
     }
 }
@@ -19,7 +19,7 @@ impl State {
     /// Makes the claim of a task that was just released count for neither rate limits nor expiration.
     pub(super) fn undo_start(&mut self, queue: QueueId, seq: Seq) {
         self.refund_start(queue, seq);
-        let has_expiration = self.start_by(seq).is_some();
+        let has_expiration = self.expires(seq).is_some();
         let has_failed = self.tables.errors.contains_key(&seq);
         self.update(seq, |row| {
             let history = row.history_mut();

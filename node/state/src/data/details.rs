@@ -48,10 +48,10 @@ impl State {
     /// Starts the attempt's timeout, and returns its deadline.
     pub(crate) fn start_attempt(&mut self, seq: Seq) -> LeaseTime {
         let details = self.details(seq);
-        let Some(found) = details.filter(|found| found.details.run_ms_max > 0) else {
+        let Some(found) = details.filter(|found| found.details.timeout_ms > 0) else {
             return NO_LIMIT;
         };
-        let run_until_ms = self.now().lease_time_ms.after(found.details.run_ms_max);
+        let run_until_ms = self.now().lease_time_ms.after(found.details.timeout_ms);
         self.set_details(DetailsRow {
             run_until_ms,
             ..DetailsRow::clone(found)

@@ -1,4 +1,4 @@
-//! Expiration: a task that no worker has claimed by its `start_by_ms` is discarded.
+//! Expiration: a task that no worker has claimed by its `expires_ms` is discarded.
 //!
 //! From feature level 6 on, that happens as soon as the time has passed, so an expired task counts against no limit.
 //! An entry expires at most `tick_items_max` tasks. Claims and unique keys skip the rest, and at level 5 only a claim
@@ -27,14 +27,18 @@ impl State {
 
     /// The task that expires next, and the first millisecond at which it has expired.
     pub(crate) fn next_expiration(&self) -> Option<(WallTime, Seq)> {
-        let (start_by, seq) = self.index.expirations.first()?;
+        let (expires, seq) = self.index.expirations.first()?;
         let is_eager = self.feature_level().has(Feature::EagerExpiration);
-        is_eager.then_some((start_by.after(1), *seq))
+        is_eager.then_some((expires.after(1), *seq))
     }
 
     pub(crate) fn is_expired(&self, row: &TaskRow) -> bool {
-        let has_passed = |start_by| start_by < self.now().wall_time_ms;
-        row.history().token == 0 && self.start_by(row.seq).is_some_and(has_passed)
+        row.history().token == 0 && self.is_past_expiration(row)
+    }
+
+    pub(crate) fn is_past_expiration(&self, row: &TaskRow) -> bool {
+        let has_passed = |expires| expires < self.now().wall_time_ms;
+        self.expires(row.seq).is_some_and(has_passed)
     }
 
     pub(crate) fn expire(&mut self, seq: Seq) {
@@ -53,7 +57,7 @@ impl State {
         self.index.ready_queues.insert(queue);
     }
 
-    /// Lets a finished task run again although its `start_by_ms` has passed. From feature level 6 on.
+    /// Lets a finished task run again although its `expires_ms` has passed. From feature level 6 on.
     pub(crate) fn clear_past_expiration(&mut self, seq: Seq) {
         let row = self.tables.tasks.get(seq);
         if self.feature_level().has(Feature::EagerExpiration)
@@ -61,25 +65,25 @@ impl State {
             && let Some(details) = self.details(seq)
         {
             let mut row = DetailsRow::clone(details);
-            row.details.start_by_ms = WallTime::NONE;
+            row.details.expires_ms = WallTime::NONE;
             self.set_details(row);
         }
     }
 
     /// Keeps the task in the index of expirations for as long as it exists and can expire.
     pub(crate) fn index_expiration(&mut self, seq: Seq) {
-        let Some(start_by) = self.start_by(seq) else {
+        let Some(expires) = self.expires(seq) else {
             return;
         };
         let row = self.tables.tasks.get(seq);
         match row.is_some_and(|row| row.can_expire()) {
-            true => self.index.expirations.insert((start_by, seq)),
-            false => self.index.expirations.remove(&(start_by, seq)),
+            true => self.index.expirations.insert((expires, seq)),
+            false => self.index.expirations.remove(&(expires, seq)),
         };
     }
 
-    pub(crate) fn start_by(&self, seq: Seq) -> Option<WallTime> {
-        let start_by = self.details(seq)?.details.start_by_ms;
-        (start_by != WallTime::NONE).then_some(start_by)
+    pub(crate) fn expires(&self, seq: Seq) -> Option<WallTime> {
+        let expires = self.details(seq)?.details.expires_ms;
+        (expires != WallTime::NONE).then_some(expires)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    DelayTime, Direction, Feature, GroupRow, GroupWindowRow, Part, QueueId, QueueSettings,
+    DelayTime, Direction, EffectiveSettings, Feature, GroupRow, GroupWindowRow, Part, QueueId,
     RateLimit, RecentStarts, SettingsRow, charge,
 };
 
@@ -59,15 +59,15 @@ impl State {
         let starts = self.group_starts(queue, group);
         starts
             .next_end_ms(rate, DelayTime::NONE)
-            .filter(|_| starts.count() >= rate.starts_max)
+            .filter(|_| starts.count() >= rate.rate_limit)
     }
 
     /// Keeps the period of the groups that have a rate limit of their own, and the period of the queue's, before
     /// these settings change that. From feature level 10 on.
     pub(crate) fn pin_group_periods(&mut self, row: &SettingsRow) {
         let (queue, level) = (row.queue, self.feature_level());
-        let period = |settings: &QueueSettings| settings.group_rate.map(|rate| rate.per_ms);
-        let after = period(&QueueSettings::new(row, &self.limits, level));
+        let period = |settings: &EffectiveSettings| settings.group_rate.map(|rate| rate.per_ms);
+        let after = period(&EffectiveSettings::new(row, &self.limits, level));
         let before = period(&self.index.queues[queue].settings);
         let Some(period_ms) =
             before.filter(|_| before != after && level.has(Feature::PinnedGroupPeriods))
@@ -75,7 +75,7 @@ impl State {
             return;
         };
         let inherits =
-            |row: &&GroupRow| row.limits.0.starts_max > 0 && row.limits.0.starts_per_ms == 0;
+            |row: &&GroupRow| row.limits.0.rate_limit > 0 && row.limits.0.rate_period_ms == 0;
         for mut row in Vec::from_iter(
             self.tables
                 .groups
@@ -83,13 +83,13 @@ impl State {
                 .filter(inherits)
                 .cloned(),
         ) {
-            row.limits.0.starts_per_ms = period_ms;
+            row.limits.0.rate_period_ms = period_ms;
             self.set_group(row);
         }
     }
 
     /// Forgets the starts of each group whose period the new settings change. This must precede that change.
-    pub(super) fn clear_group_windows(&mut self, queue: QueueId, new: &QueueSettings) {
+    pub(super) fn clear_group_windows(&mut self, queue: QueueId, new: &EffectiveSettings) {
         let rows = self.tables.group_windows.of_queue(queue, "");
         for group in Vec::from_iter(rows.map(|row| row.group.clone())) {
             let rate = new.group_rate_with(self.group_row(queue, &group).limits.0);

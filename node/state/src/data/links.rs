@@ -273,6 +273,5 @@ impl State {
 
 fn can_become_pending(row: &Arc<TaskRow>) -> bool {
     let history = row.history();
-    matches!(row.state(), TaskState::Available | TaskState::Scheduled)
-        && history.failures + history.abandonments == 0
+    matches!(row.state(), TaskState::Available | TaskState::Scheduled) && !history.has_failed()
 }

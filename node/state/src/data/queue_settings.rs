@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    Direction, GroupSettings, Part, QueueId, QueueSettings, Seq, SettingsRow, TaskRow, TaskState,
-    charge,
+    Direction, EffectiveGroupSettings, EffectiveSettings, Part, QueueId, Seq, SettingsRow, TaskRow,
+    TaskState, charge,
 };
 
 impl State {
     /// A row with only default values is not stored.
     pub(crate) fn set_settings(&mut self, row: SettingsRow) {
         let queue = row.queue;
-        let settings = QueueSettings::new(&row, &self.limits, self.feature_level());
-        let period = |settings: &QueueSettings| settings.group_rate.map(|rate| rate.per_ms);
+        let settings = EffectiveSettings::new(&row, &self.limits, self.feature_level());
+        let period = |settings: &EffectiveSettings| settings.group_rate.map(|rate| rate.per_ms);
         if period(&settings) != period(&self.index.queues[queue].settings) {
             self.clear_group_windows(queue, &settings);
         }
@@ -42,7 +42,7 @@ impl State {
         self.remove_queue_if_empty(queue);
     }
 
-    pub(crate) fn settings_of(&self, seq: Seq) -> Arc<QueueSettings> {
+    pub(crate) fn settings_of(&self, seq: Seq) -> Arc<EffectiveSettings> {
         let row = self.tables.tasks.get(seq);
         let queue = row.and_then(|row| self.index.queues.get(row.queue.0 as usize));
         queue
@@ -57,7 +57,7 @@ impl State {
             return 0;
         }
         let running = index.counts[TaskState::Running as usize];
-        let by_number = index.settings.running_max.saturating_sub(running);
+        let by_number = index.settings.max_concurrency.saturating_sub(running);
         by_number.min(self.starts_left(queue))
     }
 
@@ -74,14 +74,19 @@ impl State {
         let group = group.and_then(|group| queue.groups.get(group));
         let in_queue = queue.counts[TaskState::Running as usize];
         let settings = &queue.settings;
-        let group_max = settings.group_running_max.min(settings.fifo_running_max);
-        let limits = GroupSettings {
-            running_max: group_max,
+        let group_max = settings
+            .max_group_concurrency
+            .min(settings.max_fifo_concurrency);
+        let limits = EffectiveGroupSettings {
+            max_concurrency: group_max,
             ..settings.group_settings()
         };
         let leases = self.lease_capacity(queue.namespace);
         (
-            settings.running_max.saturating_sub(in_queue).min(leases),
+            settings
+                .max_concurrency
+                .saturating_sub(in_queue)
+                .min(leases),
             group.map_or(group_max, |group| group.free_slots(limits)),
         )
     }

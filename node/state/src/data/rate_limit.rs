@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    DelayTime, Feature, QueueId, QueueSettings, RateLimit, RecentStarts, Seq, SettingsRow,
+    DelayTime, EffectiveSettings, Feature, QueueId, RateLimit, RecentStarts, Seq, SettingsRow,
 };
 
 impl State {
@@ -13,7 +13,7 @@ impl State {
             return u64::MAX;
         };
         let row = self.tables.settings.get(&queue);
-        row.map_or(rate.starts_max, |row| {
+        row.map_or(rate.rate_limit, |row| {
             row.starts.left(rate, self.tables.meta.delay_time_ms)
         })
     }
@@ -21,7 +21,7 @@ impl State {
     /// Converts a queue's rate limit window to new settings.
     pub(crate) fn convert_starts(&self, before: &SettingsRow, row: &SettingsRow) -> RecentStarts {
         let level = self.feature_level();
-        let rate = |row: &SettingsRow| QueueSettings::new(row, &self.limits, level).rate;
+        let rate = |row: &SettingsRow| EffectiveSettings::new(row, &self.limits, level).rate;
         match (rate(before), rate(row)) {
             (_, None) => RecentStarts::default(),
             (Some(before_rate), Some(rate)) if level.has(Feature::ConvertRateWindows) => {

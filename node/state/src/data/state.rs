@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
 use crate::model::{
-    CapacityRow, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, QueueSettings, Seq,
+    CapacityRow, EffectiveSettings, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, Seq,
     SettingsRow, Token, WorkerNames,
 };
 
@@ -39,7 +39,7 @@ pub struct State {
 
 impl State {
     pub fn with_limits(limits: Limits) -> State {
-        let default_settings = Arc::new(QueueSettings::new(
+        let default_settings = Arc::new(EffectiveSettings::new(
             &SettingsRow::default(),
             &limits,
             Level::FIRST,

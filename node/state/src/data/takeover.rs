@@ -19,6 +19,7 @@ impl State {
         TakeoverSummary {
             phase: takeover.unwrap_or_default(),
             awaits_access: self.tables.awaits_access,
+            lacks_rules: self.access().is_none_or(|row| **row == Default::default()),
             ownership_version: self.ownership().map(|row| row.last_record),
         }
     }

@@ -21,13 +21,13 @@ struct StoredTask<'a> {
     priority: u8,
     not_before_ms: WallTime,
     lease_ms: u64,
-    attempts_max: u32,
+    max_attempts: u32,
     payload_bytes: u32,
     payload_hash: [u8; 16],
     created_ms: WallTime,
     phase: Cow<'a, Phase>,
     failures: u32,
-    abandonments: u32,
+    lease_expirations: u16,
     token: u64,
     revision: u64,
     attempt: StoredAttempt<'a>,
@@ -41,6 +41,8 @@ enum StoredAttempt<'a> {
     Settled(LastSettle),
     /// From feature level 8 on.
     Started(Cow<'a, Arc<AttemptStart>>, Option<LastSettle>),
+    /// With excused lease expirations. From feature level 11 on.
+    Excused(Option<Arc<AttemptStart>>, Option<LastSettle>, u16),
 }
 
 impl Serialize for TaskRow {
@@ -55,16 +57,19 @@ impl Serialize for TaskRow {
             priority: self.priority,
             not_before_ms: self.not_before_ms,
             lease_ms: self.lease_ms.into(),
-            attempts_max: self.attempts_max.into(),
+            max_attempts: self.max_attempts.into(),
             payload_bytes: self.payload_bytes,
             payload_hash: self.payload_hash,
             created_ms: self.created_ms,
             phase: Cow::Borrowed(&history.phase),
             failures: history.failures,
-            abandonments: history.abandonments,
+            lease_expirations: history.lease_expirations,
             token: history.token,
             revision: self.revision,
             attempt: match (&history.start, history.last_settle) {
+                (start, settle) if history.excused_expirations > 0 => {
+                    StoredAttempt::Excused(start.clone(), settle, history.excused_expirations)
+                }
                 (None, None) => StoredAttempt::Unsettled,
                 (None, Some(settle)) => StoredAttempt::Settled(settle),
                 (Some(start), settle) => StoredAttempt::Started(Cow::Borrowed(start), settle),
@@ -78,16 +83,18 @@ impl Serialize for TaskRow {
 impl<'de> Deserialize<'de> for TaskRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskRow, D::Error> {
         let stored = StoredTask::deserialize(deserializer)?;
-        let (start, last_settle) = match stored.attempt {
-            StoredAttempt::Unsettled => (None, None),
-            StoredAttempt::Settled(settle) => (None, Some(settle)),
-            StoredAttempt::Started(start, settle) => (Some(start.into_owned()), settle),
+        let (start, last_settle, excused_expirations) = match stored.attempt {
+            StoredAttempt::Unsettled => (None, None, 0),
+            StoredAttempt::Settled(settle) => (None, Some(settle), 0),
+            StoredAttempt::Started(start, settle) => (Some(start.into_owned()), settle, 0),
+            StoredAttempt::Excused(start, settle, excused) => (start, settle, excused),
         };
         let history = History {
             start,
             phase: stored.phase.into_owned(),
             failures: stored.failures,
-            abandonments: stored.abandonments,
+            lease_expirations: stored.lease_expirations,
+            excused_expirations: excused_expirations.min(stored.lease_expirations),
             token: stored.token,
             last_settle,
             error: stored.error.map(|text| text.into()),
@@ -109,7 +116,7 @@ impl<'de> Deserialize<'de> for TaskRow {
             lease_ms: stored.lease_ms.try_into().map_err(de::Error::custom)?,
             queue: stored.queue,
             payload_bytes: stored.payload_bytes,
-            attempts_max: stored.attempts_max.try_into().map_err(de::Error::custom)?,
+            max_attempts: stored.max_attempts.try_into().map_err(de::Error::custom)?,
             priority: stored.priority,
             fresh: InitialPhase::Available,
         };

@@ -104,6 +104,8 @@ fn text_bytes(rejection: &Rejection) -> usize {
         | Rejection::NamespaceMoved { .. }
         | Rejection::NamespaceNotServed { .. }
         | Rejection::NamespaceNotMoved { .. }
+        | Rejection::SettingsConflict(_)
+        | Rejection::TaskChanged { .. }
         | Rejection::NotAllowed(_) => 0,
     }
 }

@@ -8,8 +8,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{Accounts, Child, IdAllocator, KeptPayloads, Liveness, Need, Relation, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
-    DelayTime, Direction, LeaseTime, Name, NamespaceId, Part, Phase, QueueId, QueueSettings, Seq,
-    TaskId, TaskRow, WallTime, charge,
+    DelayTime, Direction, EffectiveSettings, LeaseTime, Name, NamespaceId, Part, Phase, QueueId,
+    Seq, TaskId, TaskRow, WallTime, charge,
 };
 use crate::queue::{QueueIndex, SeqSet};
 
@@ -41,7 +41,7 @@ pub(crate) struct TaskIndex {
     /// Scheduled and retryable tasks by due time.
     pub due: BTreeSet<(WallTime, Seq)>,
     pub delays: BTreeSet<(DelayTime, Seq)>,
-    /// Unfinished tasks that were never claimed, by their `start_by_ms`.
+    /// Unfinished tasks that were never claimed, by their `expires_ms`.
     pub expirations: BTreeSet<(WallTime, Seq)>,
     /// Running tasks by lease deadline.
     pub leases: BTreeSet<(LeaseTime, Seq)>,
@@ -75,7 +75,7 @@ pub(crate) struct TaskIndex {
     /// Timed pauses of groups, by their end.
     pub group_pauses: BTreeSet<(DelayTime, QueueId, Arc<str>)>,
     /// Shared by all queues without settings.
-    pub default_settings: Arc<QueueSettings>,
+    pub default_settings: Arc<EffectiveSettings>,
     /// The total size of stored payloads, and of results and last errors.
     pub payload_bytes: u64,
     pub result_bytes: u64,
@@ -143,7 +143,7 @@ impl TaskIndex {
         self.queues.truncate(self.queue_allocator.end() as usize);
     }
 
-    pub fn set_settings(&mut self, id: QueueId, settings: Arc<QueueSettings>) {
+    pub fn set_settings(&mut self, id: QueueId, settings: Arc<EffectiveSettings>) {
         let queue = &mut self.queues[id];
         let before = std::mem::replace(&mut queue.settings, settings);
         let (before, now) = (before.group_settings(), queue.settings.group_settings());
@@ -286,7 +286,9 @@ impl TaskIndex {
             }
             Phase::Scheduled => direction.entry(&mut self.due, (row.not_before_ms, seq)),
             Phase::Retryable { due_ms } => direction.entry(&mut self.due, (*due_ms, seq)),
-            Phase::Backoff { until_ms } => direction.entry(&mut self.delays, (*until_ms, seq)),
+            Phase::Backoff { until_ms } | Phase::Isolated { until_ms } => {
+                direction.entry(&mut self.delays, (*until_ms, seq))
+            }
             Phase::Pending => {}
             Phase::DiscardedWithPayload { finished_ms }
             | Phase::Cancelled {
@@ -385,12 +387,12 @@ impl TaskIndex {
     fn index_retention(&mut self, id: QueueId) {
         let queue = &mut self.queues[id];
         let settings = &queue.settings;
-        let keep_ms = match queue.finished.len() as u64 > settings.keep_tasks {
-            true => settings.keep_ms_min.min(settings.keep_ms),
-            false => settings.keep_ms,
+        let retention_ms = match queue.finished.len() as u64 > settings.retention_count {
+            true => settings.retention_ms_min.min(settings.retention_ms),
+            false => settings.retention_ms,
         };
         let oldest = queue.finished.first();
-        let until = oldest.map(|(ended, seq)| (ended.after(keep_ms), *seq));
+        let until = oldest.map(|(ended, seq)| (ended.after(retention_ms), *seq));
         if until != queue.retained_until {
             queue
                 .retained_until

@@ -2,8 +2,6 @@
 
 mod creates;
 mod messages;
-mod responses;
 
 pub use self::creates::*;
 pub(crate) use self::messages::*;
-pub use self::responses::*;

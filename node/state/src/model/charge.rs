@@ -73,7 +73,7 @@ pub fn queue(name: &Name) -> u64 {
 
 /// The window of a rate limit at its largest.
 pub fn settings(row: &SettingsRow) -> u64 {
-    32 * u64::from(row.settings.0.starts_max).min(128)
+    32 * u64::from(row.settings.0.rate_limit).min(128)
 }
 
 /// Also the charge of a tombstone.

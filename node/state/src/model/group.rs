@@ -5,14 +5,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::{DelayTime, Encoded, GroupSettings, QueueId};
+use super::{DelayTime, EffectiveGroupSettings, Encoded, QueueId};
 
 /// Only a group that has its own limits or is paused has this row. Persisted as postcard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct GroupRow {
     pub queue: QueueId,
     pub group: Arc<str>,
-    pub limits: Encoded<v1::GroupLimits>,
+    pub limits: Encoded<v1::GroupSettings>,
     pub pause: Pause,
 }
 
@@ -28,8 +28,8 @@ pub enum Pause {
 /// The part of a `GroupRow` that dispatch needs. A limit of 0 selects the queue's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct GroupOverride {
-    running_max: u32,
-    starts_max: u32,
+    max_concurrency: u32,
+    rate_limit: u32,
     is_paused: bool,
 }
 
@@ -40,23 +40,23 @@ impl GroupRow {
 
     pub(crate) fn to_override(&self) -> GroupOverride {
         GroupOverride {
-            running_max: self.limits.0.running_max,
-            starts_max: self.limits.0.starts_max,
+            max_concurrency: self.limits.0.max_concurrency,
+            rate_limit: self.limits.0.rate_limit,
             is_paused: self.pause != Pause::None,
         }
     }
 }
 
 impl GroupOverride {
-    pub fn apply(self, queue: GroupSettings) -> GroupSettings {
-        GroupSettings {
-            running_max: match self.running_max {
+    pub fn apply(self, queue: EffectiveGroupSettings) -> EffectiveGroupSettings {
+        EffectiveGroupSettings {
+            max_concurrency: match self.max_concurrency {
                 own @ 1.. if !queue.ordered => own.into(),
-                _ => queue.running_max,
+                _ => queue.max_concurrency,
             },
-            starts_max: match self.starts_max {
+            rate_limit: match self.rate_limit {
                 _ if self.is_paused => 0,
-                0 => queue.starts_max,
+                0 => queue.rate_limit,
                 own => own.into(),
             },
             ordered: queue.ordered,

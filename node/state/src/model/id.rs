@@ -83,12 +83,6 @@ impl Name {
         )))
     }
 
-    /// Whether the name matches `[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?`.
-    pub fn is_valid_at_level_1(&self) -> bool {
-        let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-        self.0.bytes().all(allowed) && !self.0.ends_with('-')
-    }
-
     /// Skips validation, for range bounds and for names that were validated earlier.
     pub(crate) fn unchecked(text: &str) -> Name {
         Name(text.into())
@@ -120,15 +114,6 @@ impl TaskId {
             return Err(Malformed("must not contain control characters".into()));
         }
         Ok(id)
-    }
-
-    /// Whether the id matches `[A-Za-z0-9._~-]{1,128}`.
-    pub fn is_valid_at_level_1(&self) -> bool {
-        let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._~-".contains(&b);
-        match &self.0 {
-            IdRepr::Uuid(_) => true,
-            IdRepr::Text(text) => text.bytes().all(allowed),
-        }
     }
 
     pub(crate) fn unchecked(text: &str) -> TaskId {

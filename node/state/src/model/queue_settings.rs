@@ -1,7 +1,7 @@
 //! Queue settings: as they are stored, and with their defaults filled in.
 
 use serde::{Deserialize, Serialize};
-use taskstore_proto::v1::{GroupLimits, QueueRules};
+use taskstore_proto::v1::{GroupSettings, QueueSettings};
 
 use super::{
     Encoded, Feature, GROUP_TIMES_MAX, Level, Limits, QueueId, RateLimit, RecentStarts, Seq,
@@ -14,45 +14,45 @@ use limits::ATTEMPTS_DEFAULT;
 pub struct SettingsRow {
     pub queue: QueueId,
     pub paused: bool,
-    pub settings: Encoded<QueueRules>,
+    pub settings: Encoded<QueueSettings>,
     pub starts: RecentStarts,
 }
 
 /// The effective settings of a queue, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct QueueSettings {
+pub(crate) struct EffectiveSettings {
     pub paused: bool,
-    pub attempts_max: u32,
-    pub crashes_max: Option<u32>,
+    pub max_attempts: u32,
+    pub max_lease_expirations: Option<u32>,
     pub backoff: Backoff,
-    pub running_max: u64,
-    pub group_running_max: u64,
+    pub max_concurrency: u64,
+    pub max_group_concurrency: u64,
     pub ordered: bool,
     /// The concurrency limit of a FIFO group: 1 from feature level 6 on. Before that, an earlier task that became
     /// available could start while another was running.
-    pub fifo_running_max: u64,
+    pub max_fifo_concurrency: u64,
     pub max_length: u64,
     pub max_bytes: u64,
     pub rate: Option<RateLimit>,
     pub group_rate: Option<RateLimit>,
-    pub keep_ms: u64,
-    /// Finished tasks beyond this count are still retained for `keep_ms_min`, because a caller that lost a response
+    pub retention_ms: u64,
+    /// Finished tasks beyond this count are still retained for `retention_ms_min`, because a caller that lost a response
     /// retries and must find the result.
-    pub keep_tasks: u64,
-    pub keep_ms_min: u64,
+    pub retention_count: u64,
+    pub retention_ms_min: u64,
     pub keep_payloads: bool,
 }
 
-impl QueueSettings {
-    pub fn new(row: &SettingsRow, limits: &Limits, level: Level) -> QueueSettings {
+impl EffectiveSettings {
+    pub fn new(row: &SettingsRow, limits: &Limits, level: Level) -> EffectiveSettings {
         let set = &row.settings.0;
         let or = |value: u64, default: u64| if value == 0 { default } else { value };
-        let first_ms = or(set.retry_ms_first, Backoff::default().first_ms);
-        let max_ms = or(set.retry_ms_max, Backoff::default().max_ms.max(first_ms));
-        QueueSettings {
+        let first_ms = or(set.backoff_initial_ms, Backoff::default().first_ms);
+        let max_ms = or(set.backoff_max_ms, Backoff::default().max_ms.max(first_ms));
+        EffectiveSettings {
             paused: row.paused,
-            attempts_max: or(set.attempts_max.into(), ATTEMPTS_DEFAULT.into()) as u32,
-            crashes_max: Some(set.crashes_max).filter(|max| *max > 0),
+            max_attempts: or(set.max_attempts.into(), ATTEMPTS_DEFAULT.into()) as u32,
+            max_lease_expirations: Some(set.max_lease_expirations).filter(|max| *max > 0),
             backoff: match level.has(Feature::StrictBackoffMax) {
                 false => Backoff {
                     first_ms,
@@ -63,77 +63,77 @@ impl QueueSettings {
                     max_ms,
                 },
             },
-            running_max: or(set.running_max.into(), u64::MAX),
-            group_running_max: or(set.group_running_max.into(), u64::MAX),
+            max_concurrency: or(set.max_concurrency.into(), u64::MAX),
+            max_group_concurrency: or(set.max_group_concurrency.into(), u64::MAX),
             ordered: set.ordered,
-            fifo_running_max: match set.ordered && level.has(Feature::StrictFifo) {
+            max_fifo_concurrency: match set.ordered && level.has(Feature::StrictFifo) {
                 true => 1,
                 false => u64::MAX,
             },
             max_length: or(set.max_length, u64::MAX),
             max_bytes: or(set.max_bytes, u64::MAX),
-            rate: (set.starts_max > 0).then(|| RateLimit {
-                starts_max: set.starts_max.into(),
-                per_ms: or(set.starts_per_ms, 1_000),
+            rate: (set.rate_limit > 0).then(|| RateLimit {
+                rate_limit: set.rate_limit.into(),
+                per_ms: or(set.rate_period_ms, 1_000),
                 mode: match level.has(Feature::ExactRateLimits) {
                     false => WindowMode::Buckets,
                     true => WindowMode::Starts,
                 },
                 times_max: TIMES_MAX,
             }),
-            group_rate: group_rate(set.group_starts_max, set.group_starts_per_ms),
-            keep_ms: or(set.keep_ms, limits.finished_age_ms_max),
-            keep_tasks: or(set.keep_tasks, u64::MAX),
-            keep_ms_min: limits.finished_age_ms_min,
+            group_rate: group_rate(set.group_rate_limit, set.group_rate_period_ms),
+            retention_ms: or(set.retention_ms, limits.finished_age_ms_max),
+            retention_count: or(set.retention_count, u64::MAX),
+            retention_ms_min: limits.finished_age_ms_min,
             keep_payloads: set.keep_payloads,
         }
     }
 
     /// Whether a running task that ends may let another one start.
     pub fn limits_concurrency(&self) -> bool {
-        self.running_max < u64::MAX || self.group_running_max < u64::MAX || self.ordered
+        self.max_concurrency < u64::MAX || self.max_group_concurrency < u64::MAX || self.ordered
     }
 
     /// The rate limit of a group with these limits of its own.
-    pub fn group_rate_with(&self, own: GroupLimits) -> Option<RateLimit> {
-        let per_ms = match (own.starts_per_ms, self.group_rate) {
+    pub fn group_rate_with(&self, own: GroupSettings) -> Option<RateLimit> {
+        let per_ms = match (own.rate_period_ms, self.group_rate) {
             (0, Some(queue)) => queue.per_ms,
             (own, _) => own,
         };
-        group_rate(own.starts_max, per_ms).or(self.group_rate)
+        group_rate(own.rate_limit, per_ms).or(self.group_rate)
     }
 
-    pub fn group_settings(&self) -> GroupSettings {
-        GroupSettings {
-            running_max: match self.ordered {
-                true => self.fifo_running_max,
-                false => self.group_running_max,
+    pub fn group_settings(&self) -> EffectiveGroupSettings {
+        EffectiveGroupSettings {
+            max_concurrency: match self.ordered {
+                true => self.max_fifo_concurrency,
+                false => self.max_group_concurrency,
             },
-            starts_max: self.group_rate.map_or(u64::MAX, |rate| rate.starts_max),
+            rate_limit: self.group_rate.map_or(u64::MAX, |rate| rate.rate_limit),
             ordered: self.ordered,
         }
     }
 }
 
-fn group_rate(starts_max: u32, per_ms: u64) -> Option<RateLimit> {
-    (starts_max > 0).then(|| RateLimit {
-        starts_max: starts_max.into(),
+fn group_rate(rate_limit: u32, per_ms: u64) -> Option<RateLimit> {
+    (rate_limit > 0).then(|| RateLimit {
+        rate_limit: rate_limit.into(),
         per_ms: if per_ms == 0 { 1_000 } else { per_ms },
         mode: WindowMode::Starts,
         times_max: GROUP_TIMES_MAX,
     })
 }
 
-impl Default for QueueSettings {
-    fn default() -> QueueSettings {
-        QueueSettings::new(&SettingsRow::default(), &Limits::default(), Level::FIRST)
+impl Default for EffectiveSettings {
+    fn default() -> EffectiveSettings {
+        EffectiveSettings::new(&SettingsRow::default(), &Limits::default(), Level::FIRST)
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct GroupSettings {
-    pub running_max: u64,
-    pub starts_max: u64,
+pub(crate) struct EffectiveGroupSettings {
+    pub max_concurrency: u64,
+    pub rate_limit: u64,
     /// FIFO: a group's tasks run one at a time, in creation order.
     pub ordered: bool,
 }

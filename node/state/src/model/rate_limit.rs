@@ -17,7 +17,7 @@ pub(crate) const GROUP_TIMES_MAX: u64 = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateLimit {
-    pub starts_max: u64,
+    pub rate_limit: u64,
     pub per_ms: u64,
     pub mode: WindowMode,
     pub times_max: u64,
@@ -62,7 +62,7 @@ impl RecentStarts {
     pub(crate) fn left(&self, rate: RateLimit, now_ms: DelayTime) -> u64 {
         let in_window = self.0.iter().filter(|(at, _)| rate.end_ms(*at) > now_ms);
         let counts = in_window.map(|(_, count)| *count);
-        counts.fold(rate.starts_max, u64::saturating_sub)
+        counts.fold(rate.rate_limit, u64::saturating_sub)
     }
 
     /// Includes the starts that `expire` would remove.
@@ -87,7 +87,7 @@ impl RecentStarts {
                 *started += 1;
             }
             (WindowMode::Starts, Some((last, started)))
-                if *started < rate.starts_max.div_ceil(rate.times_max) =>
+                if *started < rate.rate_limit.div_ceil(rate.times_max) =>
             {
                 (*last, *started) = (now_ms, *started + 1);
             }
@@ -147,8 +147,8 @@ mod tests {
             assert!(starts.0.len() as u64 <= TIMES_MAX + 2);
         }
         let too_close = times
-            .windows(rate.starts_max as usize + 1)
-            .find(|window| window[rate.starts_max as usize] - window[0] < rate.per_ms);
+            .windows(rate.rate_limit as usize + 1)
+            .find(|window| window[rate.rate_limit as usize] - window[0] < rate.per_ms);
         assert_eq!(too_close, None);
         times
     }
@@ -162,17 +162,17 @@ mod tests {
 
     #[test]
     fn a_queue_that_always_has_work_comes_close_to_its_rate() {
-        for (starts_max, per_ms, step_ms) in RATES {
+        for (rate_limit, per_ms, step_ms) in RATES {
             for (mode, lost) in [(WindowMode::Buckets, 8), (WindowMode::Starts, 50)] {
                 let rate = RateLimit {
-                    starts_max,
+                    rate_limit,
                     per_ms,
                     mode,
                     times_max: TIMES_MAX,
                 };
                 // Work arrives in bursts of varying size.
                 let times = play(rate, step_ms, |step| step % 5);
-                let least = 20 * starts_max - 20 * starts_max / lost - 1;
+                let least = 20 * rate_limit - 20 * rate_limit / lost - 1;
                 assert!(times.len() as u64 >= least, "{rate:?}: {}", times.len());
             }
         }
@@ -180,15 +180,15 @@ mod tests {
 
     #[test]
     fn work_arriving_at_exactly_the_limit_never_waits() {
-        for starts_max in [1, 4, 60, 120] {
+        for rate_limit in [1, 4, 60, 120] {
             let rate = RateLimit {
-                starts_max,
+                rate_limit,
                 per_ms: 3_600_000,
                 mode: WindowMode::Starts,
                 times_max: TIMES_MAX,
             };
-            let times = play(rate, rate.per_ms / starts_max, |_| 1);
-            assert_eq!(times.len() as u64, 20 * starts_max);
+            let times = play(rate, rate.per_ms / rate_limit, |_| 1);
+            assert_eq!(times.len() as u64, 20 * rate_limit);
         }
     }
 }

@@ -101,7 +101,7 @@ impl RecordRow {
         !self.removed && (self.lease(now).is_some() || has_time && !self.ends_with_lease())
     }
 
-    fn ends_with_lease(&self) -> bool {
+    pub(crate) fn ends_with_lease(&self) -> bool {
         let lease = self.lease.as_ref();
         lease.is_some_and(|lease| lease.end != LeaseEnd::Keep)
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, Key, Level, Name, Shortage, TaskId, TaskState};
+use super::{Denial, Key, Level, Name, SettingsConflict, Shortage, TaskId, TaskState};
 
 /// A rejected command changes nothing. The `Display` texts are not part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -92,6 +92,11 @@ pub enum Rejection {
         "task {id} runs only after its children have completed; if one has failed, retry it or the whole workflow"
     )]
     NeedsSuccess { id: TaskId },
+    // From feature level 11 on:
+    #[error("{} {}", .0.field(), .0)]
+    SettingsConflict(SettingsConflict),
+    #[error("task {id} has changed since max_revision; read it again")]
+    TaskChanged { id: TaskId },
 }
 
 impl Rejection {

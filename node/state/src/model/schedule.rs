@@ -6,7 +6,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::{CreateTasks, DelayTime, Name, NamespaceId, TaskId, WallTime};
+use super::{CreateTasks, DelayTime, Name, NamespaceId, TaskId, WallTime, carried};
 
 /// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,28 @@ impl ScheduleRow {
 
     pub fn bytes(&self) -> u64 {
         (self.name.as_str().len() + self.definition.len()) as u64
+    }
+
+    pub fn pause(&self) -> SchedulePause {
+        SchedulePause::decode(&self.definition[..]).unwrap_or_default()
+    }
+}
+
+/// The fields of a `v1::Schedule` that say whether it is paused.
+#[derive(Clone, PartialEq, Message)]
+pub struct SchedulePause {
+    #[prost(bool, tag = "8")]
+    pub paused: bool,
+    #[prost(string, tag = "12")]
+    pub by: String,
+}
+
+impl SchedulePause {
+    /// Copies the other fields as bytes, because members of two versions may know different ones.
+    pub(crate) fn replace_in(&self, definition: &[u8]) -> Bytes {
+        let others = carried::fields(definition).filter(|(number, _)| !matches!(number, 8 | 12));
+        let others = others.flat_map(|(_, field)| field).copied();
+        others.chain(self.encode_to_vec()).collect()
     }
 }
 

@@ -71,6 +71,8 @@ pub struct TakeoverSummary {
     pub phase: v1::TakeoverPhase,
     /// The store is a promoted standby whose access rules are not set yet.
     pub awaits_access: bool,
+    /// Authorization is disabled, or a restore has denied all access until the rules are set.
+    pub lacks_rules: bool,
     /// Changes whenever namespaces move. `None` if the store has never taken part in a split, and so serves them all.
     pub ownership_version: Option<u32>,
 }

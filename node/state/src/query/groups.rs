@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::{self, Wait};
 
 use crate::data::State;
-use crate::model::{GroupSettings, Name, Pause, QueueId, WallTime};
+use crate::model::{EffectiveGroupSettings, Name, Pause, QueueId, WallTime};
 
 /// Groups scanned per step.
 const STEP_GROUPS: usize = 5_000;
@@ -106,7 +106,7 @@ impl State {
             .unwrap_or_default();
         let mut view = v1::Group {
             group: name.to_string(),
-            limits: Some(row.limits.0),
+            settings: Some(row.limits.0),
             paused: row.pause != Pause::None,
             paused_until_ms: self.end_of(row.pause).0,
             ..v1::Group::default()
@@ -157,8 +157,8 @@ impl State {
             });
         }
         // FIFO order is not reported as a limit.
-        let limits = GroupSettings {
-            running_max: queue.settings.group_running_max,
+        let limits = EffectiveGroupSettings {
+            max_concurrency: queue.settings.max_group_concurrency,
             ..queue.settings.group_settings()
         };
         if group

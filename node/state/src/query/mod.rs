@@ -7,7 +7,6 @@ mod error_text;
 mod failures;
 mod fingerprint;
 mod groups;
-mod legacy_memory;
 mod mask;
 mod ownership;
 mod queues;

@@ -89,7 +89,7 @@ impl State {
             namespace: namespace.to_string(),
             queue: queue.to_string(),
             paused: row.is_some_and(|row| row.paused),
-            rules: Some(row.map_or_else(v1::QueueRules::default, |row| row.settings.0)),
+            settings: Some(row.map_or_else(v1::QueueSettings::default, |row| row.settings.0)),
             stats: Some(stats.unwrap_or_default()),
         }
     }
@@ -168,14 +168,14 @@ impl State {
     pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
         let (namespace, queue) = self.queue_names(id)?;
         let row = self.tables.settings.get(&id);
-        let settings = row.map_or_else(v1::QueueRules::default, |row| row.settings.0);
+        let settings = row.map_or_else(v1::QueueSettings::default, |row| row.settings.0);
         Some(v1::ListedQueue {
             namespace: namespace.to_string(),
             queue: queue.to_string(),
             stats: self.stats(id, now_ms),
             recent: Vec::new(),
             paused: row.is_some_and(|row| row.paused),
-            has_rules: settings != v1::QueueRules::default(),
+            has_settings: settings != v1::QueueSettings::default(),
             max_length: settings.max_length,
             max_bytes: settings.max_bytes,
             no_worker: false,
@@ -213,7 +213,7 @@ impl State {
             created_total: totals.created,
             completed_total: totals.completed,
             failed_total: totals.failed,
-            abandoned_total: totals.abandoned,
+            lease_expirations_total: totals.abandoned,
             discarded_total: totals.discarded,
             payload_bytes: queue.payload_bytes,
             unfinished_bytes: queue.unfinished_bytes,

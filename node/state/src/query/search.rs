@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::fingerprint::Fingerprint;
 use super::selection::TaskFilter;
 use crate::data::State;
-use crate::model::{Name, Seq, TaskRow, TaskState, failure};
+use crate::model::{Name, Seen, Seq, TaskRow, TaskState, failure};
 use limits::SEARCH_STEP_ROWS_MAX;
 
 /// Examining this much error text costs about as much as visiting a row.
@@ -34,6 +34,9 @@ pub struct Criteria {
     pub before_ms: u64,
     /// A part of the payload, in ASCII lower case. Payloads are outside the state, so the caller of `step` compares it.
     pub payload: String,
+    /// Only tasks that have not changed since. Only an action has it, so it is not part of page tokens.
+    #[serde(skip)]
+    pub seen: Option<Seen>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +60,7 @@ impl Criteria {
             group: _,
             since_ms: _,
             before_ms: _,
+            seen: _,
         } = self;
         !error.is_empty() || fingerprint.is_some() || !payload.is_empty()
     }
@@ -73,6 +77,7 @@ impl Criteria {
         (self.group.is_empty() || state.group(row.seq).is_some_and(|it| **it == self.group))
             && (self.since_ms == 0 || state.last_event_ms(row) >= self.since_ms)
             && (self.before_ms == 0 || state.last_event_ms(row) < self.before_ms)
+            && !row.has_changed_since(self.seen)
             && (self.payload.is_empty() || row.payload().is_some())
             && (!self.has_error() || last_error(row).is_some_and(is_wanted))
     }
@@ -163,7 +168,7 @@ pub(super) fn last_error(row: &TaskRow) -> Option<Cow<'_, str>> {
     let history = row.history();
     match (&history.error, row.state()) {
         (Some(error), _) => Some(failure::message(error)),
-        (None, TaskState::Retryable) if history.abandonments > 0 => {
+        (None, TaskState::Retryable) if history.lease_expirations > 0 => {
             Some(failure::message(failure::LEASE_EXPIRED))
         }
         (None, _) => (history.failures > 0).then(Cow::default),

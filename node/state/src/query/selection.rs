@@ -9,7 +9,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::data::State;
-use crate::model::{Feature, Level, Name, TaskRow, TaskState};
+use crate::model::{Name, TaskRow, TaskState};
 
 /// Lower tags are reserved for states.
 const LABEL: u32 = 64;
@@ -29,16 +29,6 @@ impl Selection {
             states: states.into(),
             ..Selection::default()
         }
-    }
-
-    pub fn level(&self) -> Level {
-        let levels = Vec::from(self.clone()).into_iter().map(|one| match one {
-            Criterion::Label(_) => Feature::TaskDetails.level(),
-            Criterion::State(TaskState::Pending) => Feature::Links.level(),
-            Criterion::State(TaskState::Cancelled) => Feature::TaskActions.level(),
-            Criterion::State(_) => Level::FIRST,
-        });
-        levels.max().unwrap_or(Level::FIRST)
     }
 
     pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
@@ -159,7 +149,6 @@ mod tests {
         };
         let bytes = [2, 2, 64, 1, b'a'];
         assert_eq!(postcard::to_vec(&labelled).unwrap(), bytes);
-        assert_eq!(labelled.level(), Level(5));
         assert_eq!(postcard::from_bytes(&bytes), Ok(labelled));
         assert!(postcard::from_bytes::<Selection>(&[1, 65]).is_err());
     }

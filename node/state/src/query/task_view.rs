@@ -4,7 +4,7 @@ use bytes::Bytes;
 use taskstore_proto::v1::{self, Wait};
 
 use crate::data::State;
-use crate::model::{Carried, Feature, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
+use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
 
 impl State {
     /// Returns a task without its payload, which is stored outside the state.
@@ -24,10 +24,10 @@ impl State {
             priority: row.priority.into(),
             not_before_ms: row.not_before_ms.0,
             lease_ms: row.lease_ms.into(),
-            attempts_max: row.attempts_max.into(),
+            max_attempts: row.max_attempts.into(),
             state: v1::TaskState::from(row.state()).into(),
             attempts: history.failures + u32::from(has_last),
-            abandonments: history.abandonments,
+            lease_expirations: history.lease_expirations.into(),
             created_ms: row.created_ms.0,
             finished_ms: row.finished_ms().unwrap_or_default().0,
             lease_token: history.token,
@@ -43,15 +43,11 @@ impl State {
             errors: self.errors(row),
             ..v1::Task::default()
         };
-        // Below feature level 3 these fields cannot be forwarded, and every member must give the same response.
-        if self.feature_level().has(Feature::ExtendedResponses) {
-            let (waits_for, until_ms) = self.waits_for(row);
-            (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
-            task.namespace_full =
-                waits_for == Wait::QueueLimit && self.start_capacity(row.queue) > 0;
-            if let Some((running, _)) = history.phase.running() {
-                task.worker = String::from(&*running.holder.worker);
-            }
+        let (waits_for, until_ms) = self.waits_for(row);
+        (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
+        task.namespace_full = waits_for == Wait::QueueLimit && self.start_capacity(row.queue) > 0;
+        if let Some((running, _)) = history.phase.running() {
+            task.worker = String::from(&*running.holder.worker);
         }
         if let Some(start) = &history.start {
             task.started_ms = start.started_ms.0;
@@ -79,8 +75,7 @@ impl State {
         }
         let unhandled_ms = u64::from(history.unhandled().waited_s) * 1_000;
         let is_claimed = row.state() == TaskState::Running;
-        if (is_claimed || unhandled_ms > 0) && self.feature_level().has(Feature::UnhandledReleases)
-        {
+        if is_claimed || unhandled_ms > 0 {
             task.unhandled_ms = Some(unhandled_ms);
         }
         let details = self.details(seq);
@@ -132,6 +127,7 @@ impl State {
             Phase::Scheduled => (Wait::Time, row.not_before_ms),
             Phase::Retryable { due_ms } => (Wait::Retry, due_ms),
             Phase::Backoff { until_ms } => (Wait::Retry, meta.wall_time_at(until_ms)),
+            Phase::Isolated { until_ms } => (Wait::Isolation, meta.wall_time_at(until_ms)),
             Phase::Pending => (Wait::Children, WallTime::NONE),
             Phase::Available
             | Phase::AvailableAgain { .. }

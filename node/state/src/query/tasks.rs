@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::search::{Search, StepEnd};
 use crate::data::State;
-use crate::model::{Name, Part, Resource, Seq, TaskId, TaskState, TaskView, Token};
+use crate::model::{Name, Part, Pause, Resource, Seq, TaskId, TaskState, TaskView, Token};
 use limits::RESPONSE_BYTES_MAX;
 
 /// The snapshot size of a row, excluding its payload, result and error.
@@ -76,6 +76,15 @@ impl State {
                 || history
                     .last_settle
                     .is_some_and(|last| last.token == token.0)
+        })
+    }
+
+    /// Whether the task's queue or group is paused.
+    pub fn is_paused(&self, namespace: &Name, id: &TaskId) -> bool {
+        self.task(namespace, id).is_some_and(|row| {
+            let of_group = |group| self.group_row(row.queue, group).pause != Pause::None;
+            self.index.queues[row.queue].settings.paused
+                || self.group(row.seq).is_some_and(of_group)
         })
     }
 

@@ -19,7 +19,7 @@ pub struct ListWorkflows {
     pub page_size: u32,
     /// Only workflows whose last step was created before this task are listed. `None` once there are no more.
     pub before_seq: Option<u64>,
-    /// Empty matches every status. Members of earlier versions neither send nor expect it.
+    /// Empty matches every status. It is not part of the encoding by position.
     #[serde(skip)]
     pub statuses: Vec<v1::WorkflowStatus>,
 }

@@ -50,7 +50,7 @@ impl State {
 /// A step that was only released or delayed has not failed.
 fn is_retrying(row: &TaskRow) -> bool {
     let history = row.history();
-    row.finished_ms().is_none() && history.failures + history.abandonments > 0
+    row.finished_ms().is_none() && history.has_failed()
 }
 
 pub(super) fn short_error(row: &TaskRow) -> String {

@@ -28,7 +28,7 @@ pub struct WorkflowPage {
     /// By `TaskState`. All are 0 in a list of children.
     pub counts: [u64; TaskState::COUNT],
     pub steps: TaskPage,
-    /// Empty in a list of children. Members of earlier versions neither send nor expect it.
+    /// Empty in a list of children. It is not part of the encoding by position.
     #[serde(skip)]
     pub summary: WorkflowSummary,
 }

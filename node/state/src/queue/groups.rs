@@ -9,7 +9,7 @@ use super::available::{AvailableTasks, is_available_since_creation};
 use super::seq_set::SeqSet;
 use crate::format::{TaskTable, visit};
 use crate::model::{
-    Direction, GroupOverride, GroupSettings, Seq, TaskRow, TaskState, Turn, WallTime,
+    Direction, EffectiveGroupSettings, GroupOverride, Seq, TaskRow, TaskState, Turn, WallTime,
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Groups {
         direction: Direction,
         name: &Arc<str>,
         row: &TaskRow,
-        settings: GroupSettings,
+        settings: EffectiveGroupSettings,
     ) {
         if row.finished_ms().is_some() {
             return;
@@ -108,13 +108,13 @@ impl Groups {
         self.track_group(Direction::Add, name, settings);
     }
 
-    pub fn set_turn(&mut self, name: &Arc<str>, turn: Turn, settings: GroupSettings) {
+    pub fn set_turn(&mut self, name: &Arc<str>, turn: Turn, settings: EffectiveGroupSettings) {
         self.track_group(Direction::Remove, name, settings);
         self.get_or_add(name).turn = turn;
         self.track_group(Direction::Add, name, settings);
     }
 
-    pub fn set_starts(&mut self, name: &Arc<str>, starts: u64, settings: GroupSettings) {
+    pub fn set_starts(&mut self, name: &Arc<str>, starts: u64, settings: EffectiveGroupSettings) {
         self.track_group(Direction::Remove, name, settings);
         match starts {
             0 => self.starts.remove(name),
@@ -126,7 +126,12 @@ impl Groups {
         self.track_group(Direction::Add, name, settings);
     }
 
-    pub fn set_override(&mut self, name: &Arc<str>, own: GroupOverride, settings: GroupSettings) {
+    pub fn set_override(
+        &mut self,
+        name: &Arc<str>,
+        own: GroupOverride,
+        settings: EffectiveGroupSettings,
+    ) {
         self.track_group(Direction::Remove, name, settings);
         match own == GroupOverride::default() {
             true => self.overrides.remove(name),
@@ -153,7 +158,11 @@ impl Groups {
 
     /// Applies new settings. There may be millions of groups, so only those that enter or leave the rotation are
     /// updated. `ordered` changes only while the queue has no unfinished tasks.
-    pub fn set_settings(&mut self, before: GroupSettings, settings: GroupSettings) {
+    pub fn set_settings(
+        &mut self,
+        before: EffectiveGroupSettings,
+        settings: EffectiveGroupSettings,
+    ) {
         let mut moved = Vec::new();
         for (name, group) in &self.by_name {
             let (could, can) = (group.startable(before), group.startable(settings));
@@ -169,7 +178,12 @@ impl Groups {
     }
 
     /// Adds a group to the totals, the rotation and the ages, or removes it from them.
-    fn track_group(&mut self, direction: Direction, name: &Arc<str>, settings: GroupSettings) {
+    fn track_group(
+        &mut self,
+        direction: Direction,
+        name: &Arc<str>,
+        settings: EffectiveGroupSettings,
+    ) {
         let Some(group) = self.by_name.get(name) else {
             return;
         };
@@ -207,7 +221,7 @@ pub(crate) struct Group {
 
 impl Group {
     /// How many of its tasks could start now.
-    pub fn startable(&self, settings: GroupSettings) -> u64 {
+    pub fn startable(&self, settings: EffectiveGroupSettings) -> u64 {
         visit();
         let candidates = match settings.ordered {
             true => u64::from(self.fifo_head().is_some()),
@@ -218,22 +232,22 @@ impl Group {
             .min(self.starts_left(settings))
     }
 
-    pub fn free_slots(&self, settings: GroupSettings) -> u64 {
+    pub fn free_slots(&self, settings: EffectiveGroupSettings) -> u64 {
         self.own
             .apply(settings)
-            .running_max
+            .max_concurrency
             .saturating_sub(self.running)
     }
 
-    fn starts_left(&self, settings: GroupSettings) -> u64 {
+    fn starts_left(&self, settings: EffectiveGroupSettings) -> u64 {
         self.own
             .apply(settings)
-            .starts_max
+            .rate_limit
             .saturating_sub(self.starts)
     }
 
     /// Whether it is paused or at its rate limit.
-    fn is_held(&self, settings: GroupSettings) -> bool {
+    fn is_held(&self, settings: EffectiveGroupSettings) -> bool {
         self.starts_left(settings) == 0
     }
 
@@ -243,7 +257,7 @@ impl Group {
         priority.map(|priority| (*seq, priority))
     }
 
-    fn count(&mut self, direction: Direction, row: &TaskRow, settings: GroupSettings) {
+    fn count(&mut self, direction: Direction, row: &TaskRow, settings: EffectiveGroupSettings) {
         direction.count(&mut self.unfinished, 1);
         let priority = match row.state() {
             TaskState::Available => {
@@ -265,7 +279,11 @@ impl Group {
         }
     }
 
-    fn rotation_key(&self, name: &Arc<str>, settings: GroupSettings) -> Option<RotationKey> {
+    fn rotation_key(
+        &self,
+        name: &Arc<str>,
+        settings: EffectiveGroupSettings,
+    ) -> Option<RotationKey> {
         let priority = match settings.ordered {
             true => self.fifo_head()?.1,
             false => self.available.first_priority()?,

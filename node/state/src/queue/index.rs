@@ -9,7 +9,8 @@ use super::groups::Groups;
 use super::seq_set::SeqSet;
 use crate::format::TaskTable;
 use crate::model::{
-    DelayTime, NamespaceId, QueueId, QueueSettings, QueueTimes, Seq, TaskState, TaskTexts, WallTime,
+    DelayTime, EffectiveSettings, NamespaceId, QueueId, QueueTimes, Seq, TaskState, TaskTexts,
+    WallTime,
 };
 
 /// How many recent (kind, content type) pairs a queue interns.
@@ -21,7 +22,7 @@ const NO_NAMESPACE: NamespaceId = NamespaceId::MAX;
 #[derive(Default)]
 pub(crate) struct QueueIndex {
     pub namespace: NamespaceId,
-    pub settings: Arc<QueueSettings>,
+    pub settings: Arc<EffectiveSettings>,
     /// Tasks without a group.
     pub available: AvailableTasks,
     pub groups: Groups,
@@ -61,7 +62,7 @@ impl ops::IndexMut<QueueId> for Vec<QueueIndex> {
 
 impl QueueIndex {
     /// The placeholder for an unused queue id.
-    pub fn none(settings: Arc<QueueSettings>) -> QueueIndex {
+    pub fn none(settings: Arc<EffectiveSettings>) -> QueueIndex {
         QueueIndex {
             namespace: NO_NAMESPACE,
             settings,

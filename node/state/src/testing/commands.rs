@@ -2,13 +2,14 @@
 
 use taskstore_proto::v1;
 
-use super::{id, name};
+use super::{id, name, with_options};
 use crate::commands::{
-    Action, ConfigureQueue, Effect, GroupChange, Lease, SettingsChange, SettleAction, SettleTask,
-    Target, TaskAction,
+    Action, Command, ConfigureQueue, Effect, GroupChange, Lease, SettingsChange, SettleAction,
+    SettleTask, Target, TaskAction,
 };
 use crate::model::{
-    CreateEffect, CreateTasks, Creation, Encoded, NewTask, TaskOptions, Token, UniqueKey,
+    Budget, ByResource, CreateEffect, CreateTasks, Creation, Encoded, NewTask, TaskOptions, Token,
+    UniqueKey,
 };
 
 pub fn create_of(queue: &str, tasks: Vec<Creation>) -> CreateTasks {
@@ -19,7 +20,7 @@ pub fn create_of(queue: &str, tasks: Vec<Creation>) -> CreateTasks {
     }
 }
 
-pub fn configure_of(queue: &str, settings: v1::QueueRules) -> ConfigureQueue {
+pub fn configure_of(queue: &str, settings: v1::QueueSettings) -> ConfigureQueue {
     ConfigureQueue {
         namespace: name("ns"),
         queue: name(queue),
@@ -32,6 +33,7 @@ pub fn action_of(target: Target, action: Action) -> TaskAction {
         namespace: name("ns"),
         target,
         action,
+        seen: None,
     }
 }
 
@@ -69,9 +71,9 @@ pub fn unique_while_running(key: &str) -> UniqueKey {
 }
 
 pub fn create_effect(queue: &str, task: NewTask, options: TaskOptions) -> Effect {
-    Effect::Create(CreateEffect {
+    Effect::CreateTask(CreateEffect {
         queue: name(queue),
-        new: (task, options).into(),
+        new: with_options(task, options),
     })
 }
 
@@ -89,4 +91,15 @@ pub fn group_change_of(queue: &str, group: &str, change: GroupChange) -> Configu
         queue: name(queue),
         change: SettingsChange::Group(group.into(), change),
     }
+}
+
+pub fn budgets(memory: u64, storage: u64) -> Command {
+    let budget = |bytes| Budget {
+        bytes,
+        member_id: 1,
+    };
+    Command::SetBudgets(ByResource {
+        memory: budget(memory),
+        storage: budget(storage),
+    })
 }

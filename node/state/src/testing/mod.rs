@@ -11,10 +11,9 @@ use crate::commands::{
     Settled, Target,
 };
 use crate::data::PayloadEffect;
-use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
-    Backoff, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId, Token,
-    UniqueKey,
+    Backoff, CreateTasks, Creation, Feature, Level, Limits, Links, LogPosition, Name, NewTask,
+    Rejection, Seq, TaskId, TaskOptions, TaskState, Token, UniqueKey,
 };
 use crate::query::{Search, Selection, TaskFilter, TaskPage, collect};
 
@@ -44,7 +43,7 @@ pub fn task(text: &str) -> NewTask {
         priority: 5,
         not_before_ms: 0,
         lease_ms: 30_000,
-        attempts_max: 3,
+        max_attempts: 3,
         payload_hash: crate::model::payload_hash(text.as_bytes()),
         payload: Bytes::from(text.to_owned()),
     }
@@ -52,25 +51,54 @@ pub fn task(text: &str) -> NewTask {
 
 /// Like `task`, but as a protobuf message with additional fields.
 pub fn creation(text: &str, fields: v1::NewTask) -> Creation {
-    let task = task(text);
+    let not_before_ms = fields.not_before_ms;
+    with_fields(
+        NewTask {
+            not_before_ms,
+            ..task(text)
+        },
+        fields,
+    )
+}
+
+/// The task as a protobuf message, with a unique key and links.
+pub fn with_options(task: NewTask, options: impl Into<TaskOptions>) -> Creation {
+    let TaskOptions { unique, links, .. } = options.into();
+    let fields = v1::NewTask {
+        unique_running: unique.as_ref().is_some_and(|it| it.running),
+        replace: unique.as_ref().is_some_and(|it| it.replace),
+        unique_key: unique.map(|it| it.key).unwrap_or_default(),
+        group: links.group.to_string(),
+        parent: links
+            .parent
+            .as_ref()
+            .map(TaskId::to_text)
+            .unwrap_or_default(),
+        ..v1::NewTask::default()
+    };
+    with_fields(task, fields)
+}
+
+fn with_fields(task: NewTask, fields: v1::NewTask) -> Creation {
     Creation::new(v1::NewTask {
-        id: text.into(),
+        id: task.id.to_text(),
         kind: task.kind,
         content_type: task.content_type,
         priority: task.priority.into(),
+        not_before_ms: task.not_before_ms,
         lease_ms: task.lease_ms,
-        attempts_max: task.attempts_max,
+        max_attempts: task.max_attempts,
         payload: task.payload,
         ..fields
     })
 }
 
-pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
+pub fn claim_of(queues: &[&str], claim_id: &str, max_tasks: u32) -> Claim {
     Claim {
         namespace: name("ns"),
         queues: queues.iter().map(|queue| name(queue)).collect(),
-        tasks_max,
-        bytes_max: 1 << 20,
+        max_tasks,
+        max_bytes: 1 << 20,
         lease_ms: 0,
         claim_id: claim_id.into(),
         worker: "w".into(),
@@ -150,13 +178,36 @@ pub struct World {
 
 pub const START_MS: u64 = 1_700_000_000_000;
 
+// The budgets of a member with 1 GiB of memory and a volume of 10 GiB.
+const MEMORY_BUDGET: u64 = 332 << 20;
+const STORAGE_BUDGET: u64 = 4_992 << 20;
+
 impl World {
+    /// A new store: it has the latest feature level, and budgets.
     #[allow(clippy::new_without_default, reason = "a test says World::new()")]
     pub fn new() -> World {
         World::with(Limits::default())
     }
 
+    /// Like `new`. The budgets lift those limits that they replace.
     pub fn with(limits: Limits) -> World {
+        let mut world = World::at_level(Level::LATEST, limits);
+        assert_eq!(
+            world.one(budgets(MEMORY_BUDGET, STORAGE_BUDGET)),
+            Outcome::Done
+        );
+        world
+    }
+
+    /// A store without budgets, for tests of the rules that old logs replay under.
+    pub fn at_level(level: impl Into<Level>, limits: Limits) -> World {
+        let mut world = World::before_first_entry(limits);
+        assert_eq!(world.one(Command::SetLevel(level.into())), Outcome::Done);
+        world
+    }
+
+    /// The state that every log starts from.
+    pub fn before_first_entry(limits: Limits) -> World {
         World {
             state: State::with_limits(limits),
             payloads: BTreeMap::new(),
@@ -165,16 +216,6 @@ impl World {
             lease_time_ms: 0,
             wall_time_ms: START_MS,
         }
-    }
-
-    pub fn at_level_2(limits: Limits) -> World {
-        World::at_level(2, limits)
-    }
-
-    pub fn at_level(level: impl Into<Level>, limits: Limits) -> World {
-        let mut world = World::with(limits);
-        assert_eq!(world.one(Command::SetLevel(level.into())), Outcome::Done);
-        world
     }
 
     pub fn entry(&self, commands: Vec<Command>) -> Entry {
@@ -221,11 +262,25 @@ impl World {
     }
 
     pub fn create(&mut self, queue: &str, tasks: Vec<NewTask>) -> Vec<Result<Created, Rejection>> {
-        match self.one(Command::Create(LegacyCreate {
-            namespace: name("ns"),
-            queue: name(queue),
-            tasks,
-        })) {
+        let tasks = tasks
+            .into_iter()
+            .map(|task| with_options(task, TaskOptions::default()));
+        self.create_all(create_of(queue, tasks.collect()))
+    }
+
+    /// Uses the command that a log of the store's feature level holds.
+    pub fn create_all(&mut self, create: CreateTasks) -> Vec<Result<Created, Rejection>> {
+        let has =
+            |test: fn(&TaskOptions) -> bool| create.tasks.iter().any(|new| test(&new.options));
+        let command = match self.state.feature_level().has(Feature::TaskDetails) {
+            true => Command::CreateTasks(create),
+            false if has(|options| options.links != Links::default()) => {
+                Command::CreateLinked(create)
+            }
+            false if has(|options| options.unique.is_some()) => Command::CreateUnique(create),
+            false => Command::Create(create.with(|new| new.task)),
+        };
+        match self.one(command) {
             Outcome::Created(results) => results,
             other => panic!("{other:?}"),
         }
@@ -237,22 +292,17 @@ impl World {
     }
 
     pub fn create_unique(&mut self, text: &str, unique: UniqueKey) -> Result<Created, Rejection> {
-        let create = create_of("q", vec![(task(text), Some(unique).into()).into()]);
-        match self.one(Command::CreateUnique(create)) {
-            Outcome::Created(mut results) => results.remove(0),
-            other => panic!("{other:?}"),
-        }
+        let new = with_options(task(text), Some(unique));
+        self.create_all(create_of("q", vec![new])).remove(0)
     }
 
-    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<LegacyTask>> {
+    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<v1::Task>> {
         match self.one(Command::Claim(claim)) {
             Outcome::Claimed(tasks) => {
                 let views = tasks
                     .iter()
                     .map(|one| self.state.view_claimed(one).expect("it runs"));
-                views
-                    .map(|one| one.with(|mut task| LegacyTask::take(&mut task)))
-                    .collect()
+                views.map(|one| one.with(|view| view.task)).collect()
             }
             other => panic!("{other:?}"),
         }
@@ -289,19 +339,24 @@ impl World {
         }
     }
 
-    /// A task's level 1 fields, which use the state's own types.
-    pub fn get(&self, text: &str) -> Option<LegacyTask> {
-        Some(LegacyTask::take(
-            &mut self.state.get(&name("ns"), &id(text))?,
-        ))
+    /// A task as a client sees it.
+    pub fn get(&self, text: &str) -> Option<v1::Task> {
+        Some(self.state.get(&name("ns"), &id(text))?.task)
+    }
+
+    pub fn state_of(&self, text: &str) -> Option<TaskState> {
+        Some(self.state.task(&name("ns"), &id(text))?.state())
+    }
+
+    /// The key of a task's row and payload. Panics if the task does not exist.
+    pub fn seq_of(&self, text: &str) -> u64 {
+        let row = self.state.task(&name("ns"), &id(text));
+        row.expect("it exists").seq.0
     }
 
     /// Panics if the task does not exist.
     pub fn message(&self, text: &str) -> v1::Task {
-        self.state
-            .get(&name("ns"), &id(text))
-            .expect("it exists")
-            .task
+        self.get(text).expect("it exists")
     }
 
     /// Checks that the state equals its reloaded copy, and that exactly the tasks that can still run have payloads.

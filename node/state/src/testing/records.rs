@@ -7,7 +7,7 @@ use crate::State;
 use crate::commands::{
     Acquire, Add, Command, Condition, Delete, Effect, HeldLease, Outcome, Put, Write, WriteResult,
 };
-use crate::model::{Key, KeyRange, Level, Limits, Name, Token, WriteRejection};
+use crate::model::{Key, KeyRange, Name, Token, WriteRejection};
 use crate::query::{Compacted, Record, RecordChanges};
 
 pub type TransactionResult = Result<WriteResult, WriteRejection>;
@@ -41,12 +41,12 @@ pub fn add(text: &str, by: i64) -> Effect {
     })
 }
 
-pub fn acquire(text: &str, holder: &str, drop: bool) -> Effect {
+pub fn acquire(text: &str, holder: &str, ephemeral: bool) -> Effect {
     Effect::Acquire(Acquire {
         key: key(text),
         holder: holder.into(),
         lease_ms: 10_000,
-        drop,
+        ephemeral,
     })
 }
 
@@ -77,17 +77,6 @@ pub fn write(request_id: &str, conditions: Vec<Condition>, effects: Vec<Effect>)
 }
 
 impl World {
-    /// A world at the first feature level that has records.
-    pub fn of_records() -> World {
-        World::of_records_with(Limits::default())
-    }
-
-    pub fn of_records_with(limits: Limits) -> World {
-        let mut world = World::with(limits);
-        world.apply(vec![Command::SetLevel(Level(2))]);
-        world
-    }
-
     pub fn send(&mut self, write: &Write) -> TransactionResult {
         match self.one(Command::Write(write.clone())) {
             Outcome::Written(result) => result,

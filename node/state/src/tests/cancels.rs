@@ -6,7 +6,7 @@ use crate::model::{Rejection, TaskState};
 use crate::query::Selection;
 
 fn running() -> (World, Token) {
-    let mut world = World::at_level_2(Limits::default());
+    let mut world = World::new();
     world.create_one(task("a")).expect("within the limits");
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     (world, token)
@@ -95,7 +95,7 @@ fn act_on_all(world: &mut World, filter: TaskFilter, action: Action) -> Vec<u64>
 
 #[test]
 fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
-    let mut world = World::at_level_2(Limits {
+    let mut world = World::with(Limits {
         tick_items_max: 2,
         ..Limits::default()
     });
@@ -140,17 +140,13 @@ fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
         ..failures
     };
     let counts = act_on_all(&mut world, all, Action::Cancel);
-    assert_eq!(
-        counts.iter().sum::<u64>(),
-        4,
-        "the others do not run anyway"
-    );
+    assert_eq!(counts.iter().sum::<u64>(), 5, "the others cannot run");
 }
 
 /// Both leases would have the token of the entry.
 #[test]
 fn a_task_is_leased_once_in_an_entry() {
-    let mut world = World::at_level_2(Limits::default());
+    let mut world = World::new();
     world.create_one(task("a")).expect("within the limits");
     let claim = |claim_id| Command::Claim(claim_of(&["q"], claim_id, 1));
     let act = |action| Command::Act(action_of(Target::Ids(vec![id("a")]), action));

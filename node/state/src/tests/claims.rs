@@ -1,18 +1,17 @@
 //! Claims: order, limits and idempotent retries.
 
-use super::*;
-use limits::{BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX, RESPONSE_BYTES_MAX};
+use taskstore_proto::v1;
 
-fn ids(claimed: &[Claimed<LegacyTask>]) -> Vec<String> {
+use super::*;
+
+fn ids(claimed: &[Claimed<v1::Task>]) -> Vec<String> {
     claimed
         .iter()
         .map(|claimed| claimed.task.id.to_string())
         .collect()
 }
 
-#[test]
-fn priority_comes_first_then_the_oldest_not_before_then_the_order_of_creation() {
-    let mut world = World::new();
+pub fn dispatch_order(mut world: World) -> Vec<String> {
     let with = |text: &str, priority: u8, not_before_ms: u64| NewTask {
         priority,
         not_before_ms,
@@ -21,16 +20,33 @@ fn priority_comes_first_then_the_oldest_not_before_then_the_order_of_creation() 
     world.create(
         "q",
         vec![
-            with("late", 5, 0),
-            with("later", 5, 0),
-            with("old", 5, START_MS - 1_000),
+            with("due", 5, START_MS + 20),
+            with("due-first", 5, START_MS + 10),
+            with("first", 5, 0),
+            with("second", 5, 0),
+            with("overdue", 5, START_MS - 1_000),
             with("urgent", 0, 0),
             with("idle", 9, 1),
         ],
     );
+    world.pass(20);
+    ids(&world.claim(claim_of(&["q"], "c", 9)))
+}
+
+/// A task is not available before its create, whatever its `not_before_ms`.
+#[test]
+fn priority_comes_first_then_the_time_available_then_the_order_of_creation() {
     assert_eq!(
-        ids(&world.claim(claim_of(&["q"], "c", 9))),
-        ["urgent", "old", "late", "later", "idle"]
+        dispatch_order(World::new()),
+        [
+            "urgent",
+            "first",
+            "second",
+            "overdue",
+            "due-first",
+            "due",
+            "idle"
+        ]
     );
 }
 
@@ -50,7 +66,7 @@ fn a_claim_respects_its_byte_limit_but_gets_at_least_one_task() {
     let mut world = World::new();
     world.create("q", vec![task("four"), task("five5"), task("x")]);
     let limited = |claim_id: &str, bytes_max: u64| Claim {
-        bytes_max,
+        max_bytes: bytes_max,
         ..claim_of(&["q"], claim_id, 9)
     };
     assert_eq!(ids(&world.claim(limited("c1", 1))), ["four"]);
@@ -166,56 +182,25 @@ fn ready_queues_are_reported_once() {
     assert_eq!(world.state.take_ready_queues(), [(name("ns"), name("q"))]);
 }
 
-#[test]
-fn a_claim_counts_text_fields_against_the_response_limit() {
-    let mut world = World::new();
-    let error = "e".repeat(ERROR_BYTES_MAX);
-    let ids: Vec<String> = (0..BATCH_ITEMS_MAX).map(|n| format!("t{n:04}")).collect();
-    world.create("q", ids.iter().map(|id| task(id)).collect());
-    let all = Claim {
-        bytes_max: CLAIM_BYTES_MAX,
-        ..claim_of(&["q"], "first", BATCH_ITEMS_MAX as u32)
-    };
-    for claimed in world.claim(all.clone()) {
-        let failed = SettleAction::Fail {
-            error: error.clone(),
-            retry_after_ms: Some(0),
-            discard: false,
-        };
-        world
-            .settle(&claimed.task.id.to_string(), claimed.token, failed)
-            .unwrap();
-    }
+pub fn next_after_a_release(mut world: World) -> String {
+    world.create("q", vec![task("t1"), task("t2")]);
     world.pass(1_000);
-    let again = world.claim(Claim {
-        claim_id: "again".into(),
-        ..all
-    });
-    assert!(again.len() > 500 && again.len() < BATCH_ITEMS_MAX);
-    let bytes = postcard::to_vec(&again).unwrap().len();
-    assert!(bytes <= RESPONSE_BYTES_MAX, "{bytes}");
+    let first = world.claim(claim_of(&["q"], "c1", 1)).remove(0);
+    world
+        .settle("t1", first.token, SettleAction::Release)
+        .expect("it runs");
+    world.check();
+    world.claim(claim_of(&["q"], "c2", 1)).remove(0).task.id
 }
 
-/// Up to feature level 4, a worker that released a task got the same one again.
 #[test]
 fn a_released_task_goes_to_the_back_of_the_queue() {
-    for (level, next) in [(4, "t1"), (5, "t2")] {
-        let mut world = World::at_level(level, Limits::default());
-        world.create("q", vec![task("t1"), task("t2")]);
-        world.pass(1_000);
-        let first = world.claim(claim_of(&["q"], "c1", 1)).remove(0);
-        world
-            .settle("t1", first.token, SettleAction::Release)
-            .expect("it runs");
-        world.check();
-        let claimed = world.claim(claim_of(&["q"], "c2", 1)).remove(0);
-        assert_eq!(claimed.task.id, id(next), "at level {level}");
-    }
+    assert_eq!(next_after_a_release(World::new()), "t2");
 }
 
 #[test]
 fn retried_and_overdue_tasks_do_not_jump_the_queue() {
-    let mut world = World::at_level(5, Limits::default());
+    let mut world = World::new();
     world.create("q", vec![task("old")]);
     world.act("old", Action::Cancel).expect("it waits");
     world.pass(60_000);
@@ -236,7 +221,7 @@ fn retried_and_overdue_tasks_do_not_jump_the_queue() {
 
 #[test]
 fn an_extend_defaults_to_the_duration_of_the_claim() {
-    let mut world = World::at_level(5, Limits::default());
+    let mut world = World::new();
     world.create("q", vec![task("t1")]);
     let claim = Claim {
         lease_ms: 600_000,
@@ -251,7 +236,7 @@ fn an_extend_defaults_to_the_duration_of_the_claim() {
 
 #[test]
 fn a_claimed_task_is_omitted_if_its_lease_has_already_ended() {
-    let mut world = World::at_level_2(Limits::default());
+    let mut world = World::new();
     world.create("q", vec![task("a")]);
     let Outcome::Claimed(first) = world.one(Command::Claim(claim_of(&["q"], "c", 1))) else {
         panic!("a claim has another outcome");

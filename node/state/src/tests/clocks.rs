@@ -1,11 +1,13 @@
 //! Timers: lease time, wall time, and the limit on work per entry.
 
+use taskstore_proto::v1;
+
 use super::*;
 use crate::commands::FatalError;
 use crate::model::{Level, TaskState};
 
 #[test]
-fn clocks_never_go_back() {
+fn lease_time_never_goes_back_and_wall_time_follows_its_clock() {
     let mut world = World::new();
     world.lease_time_ms = 1_000;
     world.tick();
@@ -14,7 +16,7 @@ fn clocks_never_go_back() {
     world.tick();
     assert_eq!(
         (world.state.lease_time_ms(), world.state.wall_time_ms()),
-        (1_000, START_MS)
+        (1_000, 5)
     );
 }
 
@@ -22,22 +24,20 @@ fn clocks_never_go_back() {
 fn leases_expire_by_lease_time_not_wall_time() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
-    let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
+    world.claim(claim_of(&["q"], "c", 1));
     world.wall_time_ms += 12 * 3_600_000;
+    world.lease_time_ms += 29_999;
     world.tick();
-    assert_eq!(
-        world.get("a").map(|view| view.state),
-        Some(TaskState::Running)
-    );
-    world.lease_time_ms += 30_000;
+    assert_eq!(world.state_of("a"), Some(TaskState::Running));
+    world.lease_time_ms += 1;
     assert!(
-        world.settle("a", token, complete()).is_err(),
-        "the entry itself lets it run out first"
+        world.claim(claim_of(&["q"], "c", 1)).is_empty(),
+        "the lease expires before the entry's resent claim"
     );
-    let view = world.get("a").expect("it exists");
+    let view = world.message("a");
     assert_eq!(
-        (view.state, view.abandonments, view.attempts),
-        (TaskState::Available, 1, 0)
+        (view.state(), view.lease_expirations, view.attempts),
+        (v1::TaskState::Retryable, 1, 0)
     );
 }
 
@@ -50,18 +50,23 @@ fn five_lease_expirations_discard_a_task() {
             world.claim(claim_of(&["q"], &format!("c{round}"), 1)).len(),
             1
         );
+        // The lease expires, and then the backoff ends.
         world.pass(30_000);
+        world.pass(60_000);
     }
     let view = world.get("a").expect("the row is kept");
     assert_eq!(
-        (view.state, view.error.as_str()),
-        (TaskState::Discarded, "abandoned: 5 leases ran out")
+        (view.state(), view.error.as_str()),
+        (v1::TaskState::Discarded, "abandoned: 5 leases ran out")
     );
     let stats = world
         .state
         .queue_stats(&name("ns"), &name("q"), 0)
         .expect("there is a queue");
-    assert_eq!((stats.abandoned_total, stats.discarded_total), (5, 1));
+    assert_eq!(
+        (stats.lease_expirations_total, stats.discarded_total),
+        (5, 1)
+    );
     world.check();
 }
 
@@ -99,7 +104,7 @@ fn finished_tasks_are_deleted_by_age_and_count() {
     world.create("q", (0..4).map(|n| task(&format!("t{n}"))).collect());
     for claimed in world.claim(claim_of(&["q"], "c", 9)) {
         world
-            .settle(&claimed.task.id.to_string(), claimed.token, complete())
+            .settle(&claimed.task.id, claimed.token, complete())
             .expect("settled");
     }
     world.tick();
@@ -126,7 +131,6 @@ fn finished_tasks_are_deleted_by_age_and_count() {
 fn an_entry_with_an_unsupported_level_is_not_applied() {
     let mut world = World::new();
     let known = Level::LATEST;
-    assert_eq!(world.apply(vec![Command::SetLevel(known)]), [Outcome::Done]);
     let before = world.state.tables().meta.clone();
     let entry = Entry {
         lease_time_ms: 0,

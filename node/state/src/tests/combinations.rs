@@ -1,33 +1,32 @@
 //! Queue features in combination, and queue length limits.
 
-use taskstore_proto::v1::{self, QueueRules};
+use taskstore_proto::v1::{self, QueueSettings};
 
 use super::*;
 use crate::commands::{Effect, ReportProgress};
-use crate::model::{CreateEffect, Level, QueueLimit, TaskState, WritePart, WriteRejection};
+use crate::model::{CreateEffect, QueueLimit, TaskState, WritePart, WriteRejection};
 use crate::testing::records::{is_at, put};
 
-struct Queue {
-    world: World,
+pub struct Queue {
+    pub world: World,
 }
 
 impl Queue {
-    fn with(settings: QueueRules) -> Queue {
-        Queue::at_level(Level::LATEST, Limits::default(), settings)
+    fn with(settings: QueueSettings) -> Queue {
+        Queue::in_world(World::new(), settings)
     }
 
     fn fifo() -> Queue {
         Queue::with(fifo())
     }
 
-    fn at_level(level: impl Into<Level>, limits: Limits, settings: QueueRules) -> Queue {
-        let world = World::at_level(level, limits);
+    pub fn in_world(world: World, settings: QueueSettings) -> Queue {
         let mut queue = Queue { world };
         queue.configure(settings);
         queue
     }
 
-    fn configure(&mut self, settings: QueueRules) {
+    fn configure(&mut self, settings: QueueSettings) {
         let set = configure_of("q", settings);
         let outcome = self.world.one(Command::ConfigureQueue(set));
         assert!(matches!(outcome, Outcome::Queue(Ok(_))), "{outcome:?}");
@@ -56,7 +55,7 @@ impl Queue {
         assert!(!self.try_create(id, fields).unwrap().existed);
     }
 
-    fn claim(&mut self) -> Vec<String> {
+    pub fn claim(&mut self) -> Vec<String> {
         let claim_id = format!("c{}", self.world.index);
         let claimed = self.world.claim(claim_of(&["q"], &claim_id, 9));
         self.world.check();
@@ -85,7 +84,7 @@ impl Queue {
     }
 
     fn state(&self, id: &str) -> TaskState {
-        self.world.get(id).unwrap().state
+        self.world.state_of(id).unwrap()
     }
 
     fn stats(&self) -> v1::QueueStatsResponse {
@@ -97,15 +96,15 @@ impl Queue {
     }
 }
 
-fn fifo() -> QueueRules {
-    QueueRules {
+pub fn fifo() -> QueueSettings {
+    QueueSettings {
         ordered: true,
         ..Default::default()
     }
 }
 
-fn limited(max_length: u64, max_bytes: u64) -> QueueRules {
-    QueueRules {
+fn limited(max_length: u64, max_bytes: u64) -> QueueSettings {
+    QueueSettings {
         max_length,
         max_bytes,
         ..Default::default()
@@ -125,7 +124,7 @@ fn grouped() -> v1::NewTask {
 
 fn expiring() -> v1::NewTask {
     v1::NewTask {
-        start_by_ms: START_MS + 100,
+        expires_ms: START_MS + 100,
         ..plain()
     }
 }
@@ -145,10 +144,10 @@ fn full(setting: QueueLimit, limit: u64) -> Rejection {
     }
 }
 
-const NONE: [&str; 0] = [];
+pub const NONE: [&str; 0] = [];
 
 /// Leaves `b` running, and `a`, which was created before it, available.
-fn retry_earlier_task(queue: &mut Queue) {
+pub fn retry_earlier_task(queue: &mut Queue) {
     queue.create("a", grouped());
     queue.create("b", grouped());
     queue.world.act("a", Action::Cancel).unwrap();
@@ -163,16 +162,6 @@ fn a_retried_task_waits_for_the_running_task_of_its_fifo_group() {
     assert_eq!(queue.claim(), NONE);
     queue.settle("b", complete());
     assert_eq!(queue.claim(), ["a"]);
-}
-
-#[test]
-fn fifo_groups_change_behaviour_only_when_the_feature_level_rises() {
-    for (level, claimed) in [(5, &["a"][..]), (6, &NONE)] {
-        let mut queue = Queue::at_level(5, Limits::default(), fifo());
-        retry_earlier_task(&mut queue);
-        queue.world.one(Command::SetLevel(Level(level)));
-        assert_eq!(queue.claim(), claimed, "level {level}");
-    }
 }
 
 #[test]
@@ -256,16 +245,16 @@ fn the_age_of_a_queue_ignores_tasks_that_are_blocked_in_their_fifo_group() {
 
 #[test]
 fn expired_tasks_count_against_no_limit() {
-    let mut queue = Queue::with(QueueRules {
-        running_max: 1,
-        starts_max: 1,
+    let mut queue = Queue::with(QueueSettings {
+        max_concurrency: 1,
+        rate_limit: 1,
         ..limited(3, 0)
     });
     for id in ["x", "y", "z"] {
         queue.create(id, expiring());
     }
     queue.world.pass(100);
-    assert_eq!(queue.stats().available, 3, "start_by_ms itself is in time");
+    assert_eq!(queue.stats().available, 3, "expires_ms itself is in time");
     queue.world.wall_time_ms += 1;
     queue.create("good", plain());
     assert_eq!(queue.claim(), ["good"]);
@@ -280,7 +269,7 @@ fn an_expired_task_does_not_hold_its_unique_key() {
             tick_items_max,
             ..Limits::default()
         };
-        let mut queue = Queue::at_level(Level::LATEST, limits, QueueRules::default());
+        let mut queue = Queue::in_world(World::with(limits), QueueSettings::default());
         queue.create("other", expiring());
         queue.create("old", keyed(expiring()));
         queue.world.wall_time_ms += 101;
@@ -295,7 +284,7 @@ fn a_claim_skips_tasks_that_still_wait_to_be_expired() {
         tick_items_max: 1,
         ..Limits::default()
     };
-    let mut queue = Queue::at_level(Level::LATEST, limits, QueueRules::default());
+    let mut queue = Queue::in_world(World::with(limits), QueueSettings::default());
     for id in ["x", "y", "z"] {
         queue.create(id, expiring());
     }
@@ -306,7 +295,7 @@ fn a_claim_skips_tasks_that_still_wait_to_be_expired() {
 
 #[test]
 fn an_expired_task_runs_when_it_is_retried() {
-    let mut queue = Queue::with(QueueRules::default());
+    let mut queue = Queue::with(QueueSettings::default());
     queue.create("a", expiring());
     queue.world.pass(101);
     assert_eq!(queue.state("a"), TaskState::Discarded);
@@ -316,7 +305,7 @@ fn an_expired_task_runs_when_it_is_retried() {
 
 #[test]
 fn a_transaction_stores_progress_together_with_its_other_effects() {
-    let mut queue = Queue::with(QueueRules::default());
+    let mut queue = Queue::with(QueueSettings::default());
     queue.create("a", plain());
     queue.claim();
     let token = queue.token("a");
@@ -386,7 +375,7 @@ fn a_size_limit_distinguishes_a_full_queue_from_a_payload_that_can_never_fit() {
 
 #[test]
 fn a_transaction_counts_its_net_effect_on_a_queue() {
-    let mut queue = Queue::with(QueueRules::default());
+    let mut queue = Queue::with(QueueSettings::default());
     queue.create("a", plain());
     queue.create("b", plain());
     queue.claim();

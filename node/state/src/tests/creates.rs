@@ -1,4 +1,4 @@
-//! Creates: idempotency, expired ids and store limits.
+//! Creates: idempotency and expired ids.
 
 use super::*;
 use crate::commands::CreateRequest;
@@ -63,7 +63,7 @@ fn another_payload_under_the_same_id_is_a_duplicate() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     let mut other = task("a");
-    other.payload_hash = [9; 16];
+    other.payload = "b".into();
     assert_eq!(
         world.create("q", vec![other]),
         [Err(Rejection::Duplicate { id: id("a") })]
@@ -98,100 +98,6 @@ fn an_old_uuid_is_rejected_unless_its_task_still_exists() {
         .expect("only a UUIDv7 has a timestamp");
 }
 
-#[test]
-fn a_full_store_rejects_creates_but_still_settles() {
-    let limits = Limits {
-        payloads_bytes_max: 10,
-        ..Limits::default()
-    };
-    let mut world = World::with(limits);
-    world
-        .create_one(task("0123456789"))
-        .expect("it fits exactly");
-    let full = Err(Rejection::Full {
-        bound: "10 bytes of payloads in the store".into(),
-    });
-    assert_eq!(world.create("q", vec![task("a")]), [full]);
-    let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    world
-        .settle("0123456789", token, complete())
-        .expect("settles go on");
-    world
-        .create_one(task("a"))
-        .expect("the payload's space was freed");
-    world.check();
-}
-
-#[test]
-fn finished_tasks_are_evicted_for_new_ones() {
-    let few_rows = Limits {
-        task_rows_max: 16,
-        ..Limits::default()
-    };
-    let few_results = Limits {
-        results_bytes_max: 64,
-        ..Limits::default()
-    };
-    for limits in [few_rows, few_results] {
-        let mut world = World::with(limits);
-        for n in 0..100 {
-            let (queue, id) = (["q", "r"][n % 2], format!("t-{n}"));
-            let created = world.create(queue, vec![task(&id)]).remove(0);
-            created.expect("older finished tasks were evicted");
-            let token = world.claim(claim_of(&[queue], &id, 1)).remove(0).token;
-            world.settle(&id, token, complete()).expect("settled");
-            // A worker that lost its response retries within a minute, and must find the result.
-            let again = world.settle(&id, token, complete());
-            again.expect("its row is there");
-            world.pass(10_000);
-        }
-        let kept = |id: &str| {
-            world
-                .state
-                .get(&name("ns"), &TaskId::parse(id).expect("an id"))
-        };
-        assert!(kept("t-99").is_some() && kept("t-90").is_some() && kept("t-80").is_none());
-        world.check();
-    }
-}
-
-#[test]
-fn tasks_queues_and_results_are_limited() {
-    let mut rows = World::with(Limits {
-        task_rows_max: 1,
-        ..Limits::default()
-    });
-    let mut queues = World::with(Limits {
-        queues_max: 1,
-        ..Limits::default()
-    });
-    let mut results = World::with(Limits {
-        results_bytes_max: 4,
-        ..Limits::default()
-    });
-    for world in [&mut rows, &mut queues, &mut results] {
-        world.create_one(task("a")).expect("within the limits");
-    }
-    assert!(matches!(
-        rows.create("q", vec![task("b")])[..],
-        [Err(Rejection::Full { .. })]
-    ));
-    assert!(matches!(
-        queues.create("p", vec![task("b")])[..],
-        [Err(Rejection::Full { .. })]
-    ));
-    let token = results.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    results.settle("a", token, complete()).expect("settled");
-    assert!(matches!(
-        results.create("q", vec![task("b")])[..],
-        [Err(Rejection::Full { .. })]
-    ));
-    results.pass(24 * 3_600_000);
-    results
-        .create_one(task("b"))
-        .expect("the result went with its row");
-}
-
 /// A transaction checks all of its creates before it applies the first.
 #[test]
 fn creates_planned_together_share_their_new_queue() {
@@ -223,7 +129,7 @@ fn creates_planned_together_share_their_new_queue() {
 
 #[test]
 fn the_same_id_with_another_unique_key_is_another_task() {
-    let mut world = World::at_level(5, Limits::default());
+    let mut world = World::new();
     let unique = unique_while_running;
     world.create_unique("t1", unique("k1")).expect("new");
     let again = world.create_unique("t1", unique("k1")).expect("a retry");

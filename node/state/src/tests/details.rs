@@ -8,12 +8,8 @@ use crate::commands::TaskFilter;
 use crate::model::{Creation, TaskState};
 use crate::query::Selection;
 
-fn world() -> World {
-    World::at_level(5, Limits::default())
-}
-
 /// Creates a task with details, in a group if one is named.
-fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
+pub fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
     let fields = v1::NewTask {
         group: group.into(),
         ..details
@@ -27,7 +23,7 @@ fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
     world.check();
 }
 
-fn claimed(world: &mut World, claim_id: &str) -> Vec<String> {
+pub fn claimed(world: &mut World, claim_id: &str) -> Vec<String> {
     let claimed = world.claim(claim_of(&["q"], claim_id, 9));
     world.check();
     claimed
@@ -50,7 +46,7 @@ fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
         "q",
         vec![Creation::from_message(task, message.into())],
     ));
-    let mut world = world();
+    let mut world = World::new();
     world.one(postcard::from_bytes(&create.encode()).unwrap());
     let shown = reload(&world.state).get(&name("ns"), &id("t")).unwrap();
     assert_eq!(shown.carried.bytes(), no_text);
@@ -58,7 +54,7 @@ fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
 
 #[test]
 fn carried_fields_round_trip_and_may_differ_in_a_retry() {
-    let mut world = world();
+    let mut world = World::new();
     let traced = |parent: &str| v1::NewTask {
         traceparent: parent.into(),
         labels: vec!["customer=7".into()],
@@ -79,7 +75,7 @@ fn carried_fields_round_trip_and_may_differ_in_a_retry() {
 
 #[test]
 fn tasks_are_listed_and_cancelled_by_their_labels() {
-    let mut world = world();
+    let mut world = World::new();
     let labelled = |labels: &[&str]| v1::NewTask {
         labels: labels.iter().map(|label| label.to_string()).collect(),
         ..v1::NewTask::default()
@@ -117,15 +113,15 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
         matches!(outcome, Outcome::ActedOnAll { tasks: 1, .. }),
         "{outcome:?}"
     );
-    assert_eq!(world.get("a").unwrap().state, TaskState::Cancelled);
-    assert_eq!(world.get("b").unwrap().state, TaskState::Available);
+    assert_eq!(world.state_of("a"), Some(TaskState::Cancelled));
+    assert_eq!(world.state_of("b"), Some(TaskState::Available));
 }
 
 #[test]
 fn an_attempt_times_out_despite_extends() {
-    let mut world = world();
+    let mut world = World::new();
     let limited = v1::NewTask {
-        run_ms_max: 50_000,
+        timeout_ms: 50_000,
         ..v1::NewTask::default()
     };
     create(&mut world, "a", limited, "");
@@ -137,8 +133,8 @@ fn an_attempt_times_out_despite_extends() {
     world.pass(10_000);
     let task = world.get("a").unwrap();
     assert_eq!(
-        (task.state, task.attempts, task.abandonments),
-        (TaskState::Retryable, 1, 0)
+        (task.state(), task.attempts, task.lease_expirations),
+        (v1::TaskState::Retryable, 1, 0)
     );
     assert_eq!(task.error, "the attempt timed out");
     let id = id("a");
@@ -156,25 +152,25 @@ fn an_attempt_times_out_despite_extends() {
         ["a"],
         "the next attempt has all its time"
     );
-    assert_eq!(world.get("a").unwrap().state, TaskState::Running);
+    assert_eq!(world.state_of("a"), Some(TaskState::Running));
 }
 
 #[test]
-fn an_expired_task_is_discarded_by_the_claim_that_finds_it() {
-    let mut world = world();
+fn a_task_expires_on_time_unless_it_has_started() {
+    let mut world = World::new();
     let until = |ms| v1::NewTask {
-        start_by_ms: START_MS + ms,
+        expires_ms: START_MS + ms,
         ..v1::NewTask::default()
     };
     create(&mut world, "late", until(1_000), "");
     create(&mut world, "early", until(9_000), "");
     world.pass(2_000);
-    assert_eq!(claimed(&mut world, "1"), ["early"]);
     let late = world.get("late").unwrap();
     assert_eq!(
-        (late.state, &*late.error),
-        (TaskState::Discarded, "expired before it started")
+        (late.state(), &*late.error),
+        (v1::TaskState::Discarded, "expired before it started")
     );
+    assert_eq!(claimed(&mut world, "1"), ["early"]);
     // A task that was started in time may be tried again later.
     world.pass(40_000);
     world.pass(10_000);
@@ -183,7 +179,7 @@ fn an_expired_task_is_discarded_by_the_claim_that_finds_it() {
 
 #[test]
 fn progress_outlives_a_crash_and_goes_to_the_next_attempt() {
-    let mut world = world();
+    let mut world = World::new();
     world.create("q", vec![task("a")]);
     let token = world.claim(claim_of(&["q"], "1", 1))[0].token;
     let lease = lease_of("a", token);
@@ -199,13 +195,13 @@ fn progress_outlives_a_crash_and_goes_to_the_next_attempt() {
 
 #[test]
 fn a_fifo_group_runs_serially_and_a_failed_task_keeps_its_position() {
-    let mut world = world();
+    let mut world = World::new();
     let ordered = |ordered| {
-        let rules = v1::QueueRules {
+        let settings = v1::QueueSettings {
             ordered,
-            ..v1::QueueRules::default()
+            ..v1::QueueSettings::default()
         };
-        Command::ConfigureQueue(configure_of("q", rules))
+        Command::ConfigureQueue(configure_of("q", settings))
     };
     world.one(ordered(true));
     for (id, group) in [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")] {

@@ -1,33 +1,27 @@
-//! Error histories, from feature level 4 on.
+//! Error histories.
 
 use prost::Message;
 
 use super::*;
-use crate::model::Level;
 use limits::{
-    BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, EARLIER_ERROR_BYTES_MAX, ERROR_BYTES_MAX,
-    ERROR_OVERHEAD_BYTES, RESPONSE_BYTES_MAX,
+    BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, EARLIER_ERROR_BYTES_MAX, ERROR_BYTES_MAX, RESPONSE_BYTES_MAX,
 };
 
-fn world() -> World {
-    World::at_level(4, Limits::default())
-}
-
-fn create(world: &mut World, text: &str) {
+pub fn create(world: &mut World, text: &str) {
     let patient = NewTask {
-        attempts_max: 10,
+        max_attempts: 10,
         ..task(text)
     };
     let created = world.create_one(patient);
     created.expect("within the limits");
 }
 
-fn failure(error: &str) -> SettleAction {
+pub fn failure(error: &str) -> SettleAction {
     retry_after(error, 0)
 }
 
 /// Advances one second, and ends an attempt of the only available task.
-fn end(world: &mut World, text: &str, action: SettleAction) {
+pub fn end(world: &mut World, text: &str, action: SettleAction) {
     world.pass(1_000);
     let claim = claim_of(&["q"], &format!("c{}", world.index), 1);
     let token = world.claim(claim).remove(0).token;
@@ -35,7 +29,7 @@ fn end(world: &mut World, text: &str, action: SettleAction) {
     world.check();
 }
 
-fn errors(world: &World, text: &str) -> Vec<(u64, String)> {
+pub fn errors(world: &World, text: &str) -> Vec<(u64, String)> {
     let errors = world.message(text).errors.into_iter();
     errors
         .map(|error| (error.failed_ms, error.message))
@@ -44,7 +38,7 @@ fn errors(world: &World, text: &str) -> Vec<(u64, String)> {
 
 #[test]
 fn a_task_shows_its_last_five_errors_with_their_times_also_after_a_restart() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     for n in 1..=6 {
         end(&mut world, "a", failure(&format!("no {n}")));
@@ -60,7 +54,7 @@ fn a_task_shows_its_last_five_errors_with_their_times_also_after_a_restart() {
 
 #[test]
 fn errors_survive_retry_and_completion_until_the_task_is_deleted() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     end(&mut world, "a", failure("no"));
     end(&mut world, "a", discard());
@@ -78,40 +72,26 @@ fn errors_survive_retry_and_completion_until_the_task_is_deleted() {
 }
 
 #[test]
-fn no_error_history_is_stored_below_its_feature_level() {
-    let mut world = World::at_level(3, Limits::default());
-    create(&mut world, "a");
-    for error in ["first", "second"] {
-        end(&mut world, "a", failure(error));
-    }
-    assert!(world.state.tables().errors.is_empty());
-    world.apply(vec![Command::SetLevel(Level(4))]);
-    assert!(errors(&world, "a").is_empty());
-    end(&mut world, "a", failure("third"));
-    let third = (START_MS + 3_000, "third".to_owned());
-    assert_eq!(errors(&world, "a"), [third]);
-}
-
-#[test]
-fn only_the_final_lease_expiration_records_an_error() {
-    let mut world = world();
+fn every_lease_expiration_records_an_error() {
+    let mut world = World::new();
     create(&mut world, "a");
     end(&mut world, "a", failure("no"));
     for n in 1..=10 {
         let claimed = world.claim(claim_of(&["q"], &format!("crash {n}"), 1));
         assert_eq!(claimed.len(), 1);
         world.pass(30_000);
-        assert_eq!(errors(&world, "a").len(), if n < 10 { 1 } else { 2 });
+        assert_eq!(errors(&world, "a").len(), (n + 1).min(5));
         world.pass(3_600_000);
     }
-    let last = errors(&world, "a").remove(1).1;
-    assert_eq!(last, "abandoned: 10 leases ran out");
+    let texts = Vec::from_iter(errors(&world, "a").into_iter().map(|(_, text)| text));
+    assert_eq!(texts[..4], ["the lease expired"; 4]);
+    assert_eq!(texts[4], "abandoned: 10 leases ran out");
     world.check();
 }
 
 #[test]
 fn earlier_errors_are_truncated_at_a_character_boundary() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     let long = format!("-{}", "ä".repeat(1_000));
     for _ in 0..2 {
@@ -123,30 +103,12 @@ fn earlier_errors_are_truncated_at_a_character_boundary() {
 }
 
 #[test]
-fn the_oldest_tasks_lose_their_errors_in_a_store_that_has_too_many() {
-    let mut world = World::at_level(
-        4,
-        Limits {
-            errors_bytes_max: 3 * ERROR_OVERHEAD_BYTES,
-            ..Limits::default()
-        },
-    );
-    let texts = ["a", "b", "c", "d"];
-    for text in texts {
-        create(&mut world, text);
-        end(&mut world, text, discard());
-    }
-    assert_eq!(texts.map(|text| errors(&world, text).len()), [0, 1, 1, 1]);
-    assert_eq!(world.get("a").expect("there").error, "never");
-}
-
-#[test]
 fn a_claim_counts_error_histories_against_the_response_limit() {
-    let mut world = world();
+    let mut world = World::new();
     let ids: Vec<String> = (0..BATCH_ITEMS_MAX).map(|n| format!("t{n:04}")).collect();
     world.create("q", ids.iter().map(|id| task(id)).collect());
     let claim = |claim_id: &str| Claim {
-        bytes_max: CLAIM_BYTES_MAX,
+        max_bytes: CLAIM_BYTES_MAX,
         ..claim_of(&["q"], claim_id, BATCH_ITEMS_MAX as u32)
     };
     let action = failure(&"e".repeat(ERROR_BYTES_MAX));
@@ -156,10 +118,12 @@ fn a_claim_counts_error_histories_against_the_response_limit() {
         settled.expect("settled");
     }
     let again = world.claim(claim("again"));
-    assert!(again.len() > 400, "{}", again.len());
-    let tasks = again
-        .iter()
-        .map(|one| world.message(&one.task.id.to_string()));
+    assert!(
+        (401..BATCH_ITEMS_MAX).contains(&again.len()),
+        "{}",
+        again.len()
+    );
+    let tasks = again.iter().map(|one| world.message(&one.task.id));
     let bytes: usize = tasks.map(|task| task.encoded_len()).sum();
     assert!(bytes <= RESPONSE_BYTES_MAX, "{bytes}");
 }

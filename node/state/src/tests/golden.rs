@@ -7,7 +7,6 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ReserveMembers, Settled, TaskFilter, WithCaller};
-use crate::legacy::LegacyCounters;
 use crate::model::{
     AccessPolicy, AccessRow, AccessRule, AttemptError, Caller, Changed, Completion, CreateEffect,
     Denial, DetailsRow, Encoded, ErrorsRow, History, InitialPhase, Issuer, Key, LastSettle,
@@ -19,10 +18,14 @@ use crate::query::Selection;
 use crate::testing::golden::Golden;
 
 mod level_10;
+mod level_11;
 mod level_6;
 mod level_7;
 mod level_8;
 mod level_9;
+
+/// Lines for the responses of feature levels 1 to 4. No log or snapshot holds them, and no member sends them.
+const RETIRED: [&str; 2] = ["outcome/claimed", "stats"];
 
 fn new_task() -> NewTask {
     NewTask {
@@ -34,32 +37,6 @@ fn new_task() -> NewTask {
 
 fn lease() -> Lease {
     lease_of("t1", Token::new(1, 9))
-}
-
-fn view() -> LegacyTask {
-    LegacyTask {
-        seq: 1,
-        namespace: name("ns"),
-        queue: name("q"),
-        id: id("t1"),
-        kind: "mail".into(),
-        content_type: "text/plain".into(),
-        priority: 2,
-        not_before_ms: 3,
-        lease_ms: 4,
-        attempts_max: 5,
-        state: TaskState::Running,
-        attempts: 6,
-        abandonments: 7,
-        created_ms: 8,
-        finished_ms: 9,
-        token: 10,
-        result: Bytes::from_static(b"r"),
-        error: "e".into(),
-        payload_bytes: 11,
-        payload_hash: [12; 16],
-        revision: 13,
-    }
 }
 
 fn row(phase: Phase) -> TaskRow {
@@ -80,7 +57,7 @@ fn row(phase: Phase) -> TaskRow {
         lease_ms: 5,
         queue: QueueId(2),
         payload_bytes: 7,
-        attempts_max: 6,
+        max_attempts: 6,
         priority: 3,
         fresh: InitialPhase::Available,
     };
@@ -88,7 +65,8 @@ fn row(phase: Phase) -> TaskRow {
         phase,
         start: None,
         failures: 10,
-        abandonments: 11,
+        lease_expirations: 11,
+        excused_expirations: 0,
         token: 12,
         last_settle: Some(LastSettle {
             token: 14,
@@ -184,7 +162,6 @@ fn encodings_match_the_golden_file() {
                 existed: true,
             })]),
         ),
-        ("claimed", Outcome::Claimed(Vec::new())),
         (
             "settled",
             Outcome::Settled(vec![Ok(Settled {
@@ -205,19 +182,7 @@ fn encodings_match_the_golden_file() {
         ),
     ];
     for (what, outcome) in outcomes {
-        let what = format!("outcome/{what}");
-        if let Outcome::Claimed(_) = outcome {
-            // This outcome keeps its tag. Its tasks are sent only in the response to a claim, in this form.
-            let number = postcard::to_vec(&outcome).unwrap()[0];
-            let claimed = Claimed {
-                task: view(),
-                token: Token(2),
-                lease_ms: 3,
-            };
-            golden.line(&what, (number, vec![claimed]));
-        } else {
-            golden.line(&what, outcome);
-        }
+        golden.line(&format!("outcome/{what}"), outcome);
     }
     for (what, rejection) in rejections {
         golden.line(&format!("rejection/{what}"), rejection);
@@ -229,13 +194,6 @@ fn encodings_match_the_golden_file() {
             Scheduled, Available, Running, Retryable, Completed, Discarded,
         ],
     );
-    let mut stats = v1::QueueStatsResponse {
-        scheduled: 1,
-        available: 2,
-        oldest_available_ms: 3,
-        ..Default::default()
-    };
-    golden.line("stats", LegacyCounters::take(&mut stats).0);
     let running = RunningLease {
         deadline_ms: LeaseTime(1),
         holder: Arc::new(LeaseHolder {
@@ -310,7 +268,13 @@ fn encodings_match_the_golden_file() {
     level_8::encodings(&mut golden);
     level_9::encodings(&mut golden);
     level_10::encodings(&mut golden);
-    golden.check(include_str!("golden.txt"));
+    level_11::encodings(&mut golden);
+    let is_in_use = |line: &&str| {
+        line.split_once(' ')
+            .is_none_or(|(what, _)| !RETIRED.contains(&what))
+    };
+    let lines = include_str!("golden.txt").split_inclusive('\n');
+    golden.check(&lines.filter(is_in_use).collect::<String>());
 }
 
 fn level_2(golden: &mut Golden, first: Meta) {
@@ -324,6 +288,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
             namespace,
             target,
             action,
+            seen: None,
         };
         golden.line(&format!("2/command/{what}"), Command::Act(act));
     }
@@ -417,10 +382,10 @@ fn level_2(golden: &mut Golden, first: Meta) {
 
 fn level_3(golden: &mut Golden) {
     let (namespace, queue) = (name("ns"), name("q"));
-    let rules = Encoded(v1::QueueRules {
-        attempts_max: 1,
-        running_max: 300,
-        ..v1::QueueRules::default()
+    let rules = Encoded(v1::QueueSettings {
+        max_attempts: 1,
+        max_concurrency: 300,
+        ..v1::QueueSettings::default()
     });
     let links = Links {
         group: "g".into(),
@@ -453,7 +418,7 @@ fn level_3(golden: &mut Golden) {
         namespace: "ns".into(),
         queue: "q".into(),
         paused: true,
-        rules: Some(rules.0),
+        settings: Some(rules.0),
         stats: None,
     };
     golden.line("3/outcome/queue", Outcome::Queue(Ok(Encoded(queue).into())));
@@ -558,8 +523,8 @@ fn level_5(golden: &mut Golden) {
     golden.line("5/meta", meta);
     let fields = v1::NewTask {
         labels: vec!["l".into()],
-        run_ms_max: 300,
-        start_by_ms: 7,
+        timeout_ms: 300,
+        expires_ms: 7,
         traceparent: "t".into(),
         ..v1::NewTask::default()
     };

@@ -154,20 +154,15 @@ fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
         let tasks = || (first..first + 1_000).map(|n| task(&format!("t{n}")));
         world.create("q", tasks().collect());
         for (namespace, kind) in [("ns", "mail"), ("other", "call")] {
-            let create = Command::Create(LegacyCreate {
+            let tasks = tasks().map(|task| NewTask {
+                kind: kind.into(),
+                ..task
+            });
+            let created = world.create_all(CreateTasks {
                 namespace: name(namespace),
                 queue: name("q"),
-                tasks: tasks()
-                    .map(|task| NewTask {
-                        kind: kind.into(),
-                        ..task
-                    })
-                    .collect(),
+                tasks: tasks.map(|task| with_options(task, None)).collect(),
             });
-            let created = match world.apply(vec![create]).remove(0) {
-                Outcome::Created(created) => created,
-                other => panic!("{other:?}"),
-            };
             let existed = created
                 .into_iter()
                 .map(|one| one.expect("within the limits").existed);

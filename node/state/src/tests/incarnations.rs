@@ -48,12 +48,15 @@ fn world() -> (World, Vec<(&'static str, Token)>) {
     world.create("q", names.map(task).to_vec());
     let claimed = world.claim(claim_of(&["q"], "first", 5));
     assert_eq!(claimed.len(), 5);
-    // The leases of the five tasks expire.
+    // The leases of the five tasks expire, and then their backoff ends.
     world.pass(40_000);
+    world.pass(2_000);
     let again = world.claim(claim_of(&["q"], "second", 5));
     world.create("q", vec![task("available"), later]);
-    let tokens = names.into_iter().zip(again.iter().map(|one| one.token));
-    let tokens: Vec<_> = tokens.collect();
+    assert_eq!(again.len(), 5);
+    let tokens = names
+        .map(|text| (text, Token(world.message(text).lease_token)))
+        .to_vec();
     let actions = [complete(), discard(), fail()];
     for ((text, token), action) in tokens.iter().zip(actions) {
         world.settle(text, *token, action).expect("settled");
@@ -81,14 +84,14 @@ fn a_running_task_is_available_again_and_no_other_changes() {
         ("discarded", TaskState::Discarded),
     ];
     for (text, state) in table {
-        let task = world.get(text).expect("kept");
-        assert_eq!(task.state, state, "{text}");
-        let row = |tables: &crate::format::Tables| tables.tasks.get(Seq(task.seq)).cloned();
+        assert_eq!(world.state_of(text), Some(state), "{text}");
+        let row =
+            |tables: &crate::format::Tables| tables.tasks.get(Seq(world.seq_of(text))).cloned();
         let (was, is) = (row(&before), row(world.state.tables()));
         assert_eq!(was == is, text != "running", "{text}");
     }
     let task = world.get("running").expect("kept");
-    assert_eq!((task.attempts, task.abandonments), (0, 1));
+    assert_eq!((task.attempts, task.lease_expirations), (0, 1));
     assert_eq!(task.revision, world.at().revision());
     let token = tokens[3].1;
     for action in [complete(), fail(), SettleAction::Release] {
@@ -180,7 +183,11 @@ fn a_rewrite_changes_nothing_else_and_everything_after_it_is_greater() {
         };
         let entries = Vec::from_iter(history.entries());
         let (before, after) = entries.split_at(entries.len() * 2 / 3);
-        let mut world = World::new();
+        // A restore also rewrites the state of an old backup.
+        let mut world = match start.coin() {
+            true => World::new(),
+            false => World::at_level(1, Limits::default()),
+        };
         world.state.note_members([1 << 32 | 3]);
         world.reserve("scale");
         apply(&mut world, before);

@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use taskstore_proto::v1::{QueueRules, Wait};
+use taskstore_proto::v1::{QueueSettings, Wait};
 
 use super::*;
 use crate::model::{Links, TaskState};
-
-fn world() -> World {
-    World::at_level(3, Limits::default())
-}
 
 impl World {
     fn tied(&mut self, tasks: &[(&str, &str, &str)]) -> Vec<Result<Created, Rejection>> {
@@ -18,15 +14,11 @@ impl World {
                 group: (*group).into(),
                 parent: (!parent.is_empty()).then(|| id(parent)),
             };
-            (task(text), (None, links).into()).into()
+            with_options(task(text), (None, links))
         });
-        let create = create_of("q", tasks.collect());
-        let outcome = self.one(Command::CreateLinked(create));
+        let results = self.create_all(create_of("q", tasks.collect()));
         self.check();
-        match outcome {
-            Outcome::Created(results) => results,
-            other => panic!("{other:?}"),
-        }
+        results
     }
 
     fn group(&mut self, group: &str, count: usize) {
@@ -38,27 +30,23 @@ impl World {
         assert!(self.tied(&tasks).iter().all(Result::is_ok));
     }
 
-    fn next(&mut self, claim_id: &str, tasks_max: u32) -> String {
-        let claimed = self.claim(claim_of(&["q"], claim_id, tasks_max));
+    fn next(&mut self, claim_id: &str, max_tasks: u32) -> String {
+        let claimed = self.claim(claim_of(&["q"], claim_id, max_tasks));
         self.check();
         let ids = claimed.into_iter().map(|one| one.task.id.to_string());
         ids.collect::<Vec<_>>().join(" ")
     }
 
     fn end(&mut self, text: &str, action: SettleAction) {
-        let token = Token(self.get(text).unwrap().token);
+        let token = Token(self.message(text).lease_token);
         self.settle(text, token, action).unwrap();
         self.check();
-    }
-
-    fn state_of(&self, text: &str) -> TaskState {
-        self.get(text).unwrap().state
     }
 }
 
 #[test]
 fn a_flood_in_one_group_does_not_starve_another() {
-    let mut world = world();
+    let mut world = World::new();
     world.group("a", 100);
     assert_eq!(world.next("c1", 3), "a1 a2 a3");
     world.group("b", 3);
@@ -71,7 +59,7 @@ fn a_flood_in_one_group_does_not_starve_another() {
 /// There may be millions of tasks in groups.
 #[test]
 fn group_names_are_interned() {
-    let mut world = world();
+    let mut world = World::new();
     world.group("a", 2);
     let names = [1, 2].map(|seq| world.state.group(Seq(seq)).unwrap());
     assert!(Arc::ptr_eq(names[0], names[1]));
@@ -80,7 +68,7 @@ fn group_names_are_interned() {
 /// A group that creates its next task as soon as one finishes does not starve the others.
 #[test]
 fn a_returning_group_joins_the_back_of_the_rotation() {
-    let mut world = world();
+    let mut world = World::new();
     world.group("a", 9);
     world.group("b", 1);
     let mut order = Vec::new();
@@ -97,12 +85,12 @@ fn a_returning_group_joins_the_back_of_the_rotation() {
 
 #[test]
 fn a_group_at_its_concurrency_limit_does_not_block_others() {
-    let mut world = world();
-    let rules = QueueRules {
-        group_running_max: 2,
-        ..QueueRules::default()
+    let mut world = World::new();
+    let settings = QueueSettings {
+        max_group_concurrency: 2,
+        ..QueueSettings::default()
     };
-    let set = configure_of("q", rules);
+    let set = configure_of("q", settings);
     world.group("a", 5);
     world.group("b", 1);
     world.one(Command::ConfigureQueue(set));
@@ -123,27 +111,26 @@ fn a_group_at_its_concurrency_limit_does_not_block_others() {
 
 #[test]
 fn changing_the_group_limit_updates_the_rotation() {
-    let mut world = world();
+    let mut world = World::new();
     world.group("a", 4);
     world.group("b", 2);
     world.group("c", 1);
     assert_eq!(world.next("c1", 4), "a1 b1 c1 a2");
-    for (running_max, available) in [(1, 0), (2, 1), (3, 2), (0, 3), (1, 0), (0, 3)] {
-        let rules = QueueRules {
-            group_running_max: running_max,
-            ..QueueRules::default()
+    for (max_concurrency, available) in [(1, 0), (2, 1), (3, 2), (0, 3), (1, 0), (0, 3)] {
+        let settings = QueueSettings {
+            max_group_concurrency: max_concurrency,
+            ..QueueSettings::default()
         };
-        world.one(Command::ConfigureQueue(configure_of("q", rules)));
+        world.one(Command::ConfigureQueue(configure_of("q", settings)));
         world.check();
         let found = world.state.available(&name("ns"), &name("q"));
-        assert_eq!(found, available, "at most {running_max}");
+        assert_eq!(found, available, "at most {max_concurrency}");
     }
     assert_eq!(world.next("c2", 9), "b2 a3 a4");
 }
 
-#[test]
-fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
-    let mut world = world();
+/// Of four children, one is deleted, and one is dead-lettered but completes after a retry.
+pub fn children_failed_after_a_retry(mut world: World) -> u32 {
     let report = [
         ("report", "", ""),
         ("p1", "", "report"),
@@ -151,7 +138,7 @@ fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
         ("p3", "", "report"),
     ];
     assert!(world.tied(&report).iter().all(Result::is_ok));
-    assert_eq!(world.state_of("report"), TaskState::Pending);
+    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
     assert_eq!(world.next("c1", 9), "p1 p2 p3");
     // A retry changes nothing.
     assert!(
@@ -163,26 +150,31 @@ fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
     );
     world.end("p1", complete());
     world.end("p2", discard());
-    // A retried child has already been counted.
     world.act("p2", Action::Run).unwrap();
     assert_eq!(world.next("c2", 1), "p2");
     world.end("p2", complete());
-    assert_eq!(world.state_of("report"), TaskState::Pending);
+    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
     // A pending parent accepts more children.
     assert!(world.tied(&[("p4", "", "report")])[0].is_ok());
     world.act("p4", Action::Delete).unwrap();
     world.end("p3", complete());
-    assert_eq!(world.state_of("report"), TaskState::Available);
+    assert_eq!(world.state_of("report"), Some(TaskState::Available));
     let more = world.message("report");
-    assert_eq!((more.children, more.children_failed), (0, 2));
+    assert_eq!(more.children, 0);
     let late = world.tied(&[("p5", "", "report")]);
     assert_eq!(late, [Err(Rejection::ParentStarted { id: id("report") })]);
     assert_eq!(world.next("c3", 9), "report");
+    more.children_failed
+}
+
+#[test]
+fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
+    assert_eq!(children_failed_after_a_retry(World::new()), 1);
 }
 
 #[test]
 fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
-    let mut world = World::at_level(4, Limits::default());
+    let mut world = World::new();
     let all = ["report", "p1", "p2"];
     world.tied(&[
         ("report", "", ""),
@@ -199,9 +191,9 @@ fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
     assert_eq!(world.next("c1", 9), "p1 p2");
     world.end("p1", discard());
     world.end("p2", complete());
-    assert_eq!(world.state_of("report"), TaskState::Available);
+    assert_eq!(world.state_of("report"), Some(TaskState::Available));
     world.act("p1", Action::Run).unwrap();
-    assert_eq!(world.state_of("report"), TaskState::Pending);
+    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
     assert_eq!(world.next("c2", 9), "p1");
     world.end("p1", discard());
     let children = |world: &World| {
@@ -212,7 +204,7 @@ fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
     // The report has started, so it no longer waits.
     assert_eq!(world.next("c3", 9), "report");
     world.act("p1", Action::Run).unwrap();
-    assert_eq!(world.state_of("report"), TaskState::Running);
+    assert_eq!(world.state_of("report"), Some(TaskState::Running));
     assert_eq!(world.next("c4", 9), "p1");
     assert_eq!(children(&world), (1, 0));
     world.end("p1", complete());
@@ -221,7 +213,7 @@ fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
 
 #[test]
 fn a_chain_runs_in_its_order_and_a_cancelled_parent_stays_so() {
-    let mut world = world();
+    let mut world = World::new();
     world.tied(&[("c", "", ""), ("b", "", "c"), ("a", "", "b")]);
     for (round, next) in ["a", "b", "c"].into_iter().enumerate() {
         assert_eq!(world.next(&format!("c{round}"), 9), next);
@@ -232,17 +224,17 @@ fn a_chain_runs_in_its_order_and_a_cancelled_parent_stays_so() {
     assert_eq!(world.next("c9", 9), "early");
     // A retried parent waits again.
     world.act("late", Action::Run).unwrap();
-    assert_eq!(world.state_of("late"), TaskState::Pending);
+    assert_eq!(world.state_of("late"), Some(TaskState::Pending));
     world.act("late", Action::Cancel).unwrap();
     world.end("early", complete());
-    assert_eq!(world.state_of("late"), TaskState::Cancelled);
+    assert_eq!(world.state_of("late"), Some(TaskState::Cancelled));
     let missing = world.tied(&[("x", "", "nobody")]);
     assert_eq!(missing, [Err(Rejection::TaskNotFound { id: id("nobody") })]);
 }
 
 #[test]
 fn a_parent_that_its_own_child_replaces_stays_cancelled() {
-    let mut world = world();
+    let mut world = World::new();
     let unique = UniqueKey {
         key: "k".into(),
         running: false,
@@ -252,80 +244,87 @@ fn a_parent_that_its_own_child_replaces_stays_cancelled() {
         parent: Some(id(parent)),
         ..Links::default()
     };
-    let create = |tasks| Command::CreateLinked(create_of("q", tasks));
+    let create = |tasks| Command::CreateTasks(create_of("q", tasks));
     let first = vec![
-        (task("parent"), Some(unique.clone()).into()).into(),
-        (task("first"), (None, of("parent")).into()).into(),
+        with_options(task("parent"), Some(unique.clone())),
+        with_options(task("first"), (None, of("parent"))),
     ];
     world.one(create(first));
-    assert_eq!(world.state_of("parent"), TaskState::Pending);
-    world.one(create(vec![
-        (task("second"), (Some(unique), of("parent")).into()).into(),
-    ]));
+    assert_eq!(world.state_of("parent"), Some(TaskState::Pending));
+    world.one(create(vec![with_options(
+        task("second"),
+        (Some(unique), of("parent")),
+    )]));
     world.check();
-    assert_eq!(world.state_of("parent"), TaskState::Cancelled);
+    assert_eq!(world.state_of("parent"), Some(TaskState::Cancelled));
     assert_eq!(world.next("c1", 9), "first second");
+}
+
+/// Resends creates without their links, and checks whether they are rejected.
+pub fn resend_without_links(mut world: World, is_duplicate: bool) {
+    let tied = [
+        ("alone", "", ""),
+        ("grouped", "g", ""),
+        ("parent", "", ""),
+        ("child", "", "parent"),
+    ];
+    assert!(world.tied(&tied).iter().all(Result::is_ok));
+    let mut plain = |text: &str| {
+        let created = world.create_one(task(text));
+        created.map(|created| created.existed)
+    };
+    assert_eq!(plain("alone"), Ok(true));
+    for text in ["grouped", "child"] {
+        let expected = match is_duplicate {
+            false => Ok(true),
+            true => Err(Rejection::Duplicate { id: id(text) }),
+        };
+        assert_eq!(plain(text), expected, "{text}");
+    }
+    world.act("grouped", Action::Cancel).unwrap();
+    let again = world.create_one(task("grouped"));
+    assert_eq!(
+        matches!(again, Err(Rejection::Duplicate { .. })),
+        is_duplicate,
+        "{again:?}"
+    );
+    let sent_again = world.tied(&tied[..1]);
+    assert!(sent_again[0].as_ref().is_ok_and(|created| created.existed));
 }
 
 #[test]
 fn a_create_that_omits_existing_links_is_a_duplicate() {
-    for level in [3, 4] {
-        let mut world = World::at_level(level, Limits::default());
-        let tied = [
-            ("alone", "", ""),
-            ("grouped", "g", ""),
-            ("parent", "", ""),
-            ("child", "", "parent"),
-        ];
-        assert!(world.tied(&tied).iter().all(Result::is_ok));
-        let mut plain = |text: &str| {
-            let created = world.create_one(task(text));
-            created.map(|created| created.existed)
-        };
-        assert_eq!(plain("alone"), Ok(true));
-        for text in ["grouped", "child"] {
-            let expected = match level {
-                3 => Ok(true),
-                _ => Err(Rejection::Duplicate { id: id(text) }),
-            };
-            assert_eq!(plain(text), expected, "at level {level}");
-        }
-        world.act("grouped", Action::Cancel).unwrap();
-        let again = world.create_one(task("grouped"));
-        let is_duplicate = matches!(again, Err(Rejection::Duplicate { .. }));
-        assert_eq!(is_duplicate, level == 4, "{again:?}");
-        let sent_again = world.tied(&tied[..1]);
-        assert!(sent_again[0].as_ref().is_ok_and(|created| created.existed));
-    }
+    resend_without_links(World::new(), true);
 }
 
 fn children_failed(world: &World) -> u32 {
     world.message("parent").children_failed
 }
 
+pub fn children_failed_after_a_late_complete(mut world: World) -> u32 {
+    world.tied(&[("parent", "", ""), ("child", "", "parent")]);
+    for round in 0..5 {
+        assert_eq!(world.next(&format!("c{round}"), 1), "child");
+        // The lease expires, and then the backoff ends.
+        world.pass(30_000);
+        world.pass(60_000);
+    }
+    assert_eq!(world.state_of("child"), Some(TaskState::Discarded));
+    assert_eq!(children_failed(&world), 1);
+    world.end("child", complete());
+    children_failed(&world)
+}
+
 #[test]
 fn a_child_that_is_completed_late_has_not_failed() {
-    for (level, failed) in [(4, 1), (5, 0)] {
-        let mut world = World::at_level(level, Limits::default());
-        world.tied(&[("parent", "", ""), ("child", "", "parent")]);
-        for round in 0..5 {
-            assert_eq!(world.next(&format!("c{round}"), 1), "child");
-            // The lease expires, and then the backoff ends.
-            world.pass(30_000);
-            world.pass(60_000);
-        }
-        assert_eq!(world.state_of("child"), TaskState::Discarded);
-        assert_eq!(children_failed(&world), 1);
-        world.end("child", complete());
-        assert_eq!(children_failed(&world), failed, "at level {level}");
-    }
+    assert_eq!(children_failed_after_a_late_complete(World::new()), 0);
 }
 
 #[test]
 fn results_of_children_stay_until_their_parent_has_ended() {
     let limits = Limits::default();
     for runs_again in [false, true] {
-        let mut world = World::at_level(5, limits);
+        let mut world = World::with(limits);
         world.tied(&[
             ("parent", "", ""),
             ("child", "", "parent"),

@@ -3,10 +3,8 @@
 use taskstore_proto::v1;
 
 use super::*;
-use crate::model::{Feature, Level};
 
-fn running_without_payload(level: Level) -> (World, Token) {
-    let mut world = World::at_level(level, Limits::default());
+fn running_without_payload(mut world: World) -> (World, Token) {
     world.create_one(task("a")).unwrap();
     let token = world.claim(claim_of(&["q"], "c", 1))[0].token;
     world.one(Command::LosePayloads(vec![1, 1]));
@@ -14,17 +12,20 @@ fn running_without_payload(level: Level) -> (World, Token) {
     (world, token)
 }
 
+pub fn can_extend_and_complete_without_payload(world: World) -> [bool; 2] {
+    let (mut world, token) = running_without_payload(world);
+    let can_extend = world.extend("a", token, 0).is_ok();
+    let can_complete = world.settle("a", token, complete()).is_ok();
+    world.check();
+    [can_extend, can_complete]
+}
+
 #[test]
 fn the_worker_can_complete_the_task() {
-    for (level, can) in [
-        (Feature::LostPayloads.level(), false),
-        (Level::LATEST, true),
-    ] {
-        let (mut world, token) = running_without_payload(level);
-        assert_eq!(world.extend("a", token, 0).is_ok(), can);
-        assert_eq!(world.settle("a", token, complete()).is_ok(), can);
-        world.check();
-    }
+    assert_eq!(
+        can_extend_and_complete_without_payload(World::new()),
+        [true; 2]
+    );
 }
 
 #[test]
@@ -38,7 +39,7 @@ fn no_other_attempt_follows() {
         |world, _| world.state.rewrite(LogPosition::new(2, world.index), 9),
     ];
     for end in ends {
-        let (mut world, token) = running_without_payload(Level::LATEST);
+        let (mut world, token) = running_without_payload(World::new());
         end(&mut world, token);
         world.check();
         assert!(matches!(

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::commands::ReserveMembers;
-use crate::model::Rejection;
+use crate::model::{LimitKind, Rejection};
 
 fn reserve(
     world: &mut World,
@@ -31,14 +31,15 @@ fn member_ids_increase_and_reservations_are_idempotent() {
     assert_eq!(reserve(&mut world, "b", 1, 0), Ok(vec![6]));
     assert_eq!(reserve(&mut world, "a", 2, 9), Ok(vec![4, 5]));
     assert_eq!(reserve(&mut world, "c", 1, 9), Ok(vec![10]));
-    assert!(matches!(
+    let at_limit = |limit, max| Err(Rejection::AtLimit { limit, max });
+    assert_eq!(
         reserve(&mut world, "d", 65, 0),
-        Err(Rejection::Full { .. })
-    ));
-    assert!(matches!(
+        at_limit(LimitKind::MembersReserved, 64)
+    );
+    assert_eq!(
         reserve(&mut world, "e", 1, u64::MAX),
-        Err(Rejection::Full { .. })
-    ));
+        at_limit(LimitKind::MemberNumber, u64::MAX)
+    );
     world.check();
 }
 

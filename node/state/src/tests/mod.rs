@@ -1,4 +1,4 @@
-//! Tests of the state machine.
+//! Tests of the state machine. Examples run at the latest feature level, apart from those in `old_rules`.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use crate::commands::{
     Settle, SettleAction, Target, TaskAction,
 };
 use crate::data::Loader;
-use crate::legacy::{LegacyCreate, LegacyTask};
+use crate::legacy::LegacyCreate;
 use crate::model::{
     CreateTasks, DelayTime, LeaseTime, Limits, LogPosition, Name, NamespaceId, NewTask, QueueId,
     Rejection, Seq, TaskId, Token, UniqueKey, WallTime,
@@ -25,6 +25,7 @@ mod creates;
 mod details;
 mod errors;
 mod golden;
+mod guarded_actions;
 mod history;
 mod ids;
 mod incarnations;
@@ -32,9 +33,9 @@ mod isolation;
 mod links;
 mod lost_payloads;
 mod members;
-mod memory;
 mod model;
 mod namespaces;
+mod old_rules;
 mod promises;
 mod queues;
 mod reads;

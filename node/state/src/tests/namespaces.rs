@@ -1,30 +1,29 @@
 //! Unused queues and namespaces are removed.
 
-use taskstore_proto::v1::QueueRules;
+use taskstore_proto::v1::QueueSettings;
 
 use super::*;
 use crate::commands::{Effect, Write};
-use crate::model::{Key, Level, LimitKind};
+use crate::model::{Key, LimitKind};
 use crate::query::Compacted;
 use crate::testing::records::{delete, put, write};
 
-const LEVEL: Level = Level(5);
-
 fn world() -> World {
     let limits = Limits {
-        queues_max: 2,
+        // One namespace may have two of them.
+        queues_max: 3,
         namespaces_max: 2,
         ..Limits::default()
     };
-    World::at_level(LEVEL, limits)
+    World::with(limits)
 }
 
-fn set_settings(world: &mut World, queue: &str, running_max: u32) {
-    let rules = QueueRules {
-        running_max,
-        ..QueueRules::default()
+fn set_settings(world: &mut World, queue: &str, max_concurrency: u32) {
+    let settings = QueueSettings {
+        max_concurrency,
+        ..QueueSettings::default()
     };
-    let set = configure_of(queue, rules);
+    let set = configure_of(queue, settings);
     assert!(matches!(
         world.one(Command::ConfigureQueue(set)),
         Outcome::Queue(Ok(_))
@@ -48,7 +47,7 @@ fn write_in(world: &mut World, namespace: &str, effect: Effect) -> Result<u64, R
 fn a_queue_is_removed_with_its_last_task_and_its_id_is_reused() {
     let mut world = world();
     let full = Rejection::AtLimit {
-        limit: LimitKind::Queues,
+        limit: LimitKind::NamespaceQueues,
         max: 2,
     };
     for queue in ["a", "b"] {
@@ -72,24 +71,6 @@ fn a_queue_is_removed_with_its_last_task_and_its_id_is_reused() {
     assert_eq!(world.create("c", vec![task("c")]), [Err(full)]);
     set_settings(&mut world, "kept", 0);
     assert!(world.create("c", vec![task("c")])[0].is_ok());
-}
-
-#[test]
-fn empty_queues_are_removed_when_the_level_rises() {
-    let mut world = World::at_level(4, Limits::default());
-    for queue in ["a", "b", "c"] {
-        world.create(queue, vec![task(queue)]);
-    }
-    for text in ["a", "c"] {
-        world.act(text, Action::Delete).expect("it exists");
-    }
-    assert_eq!(world.state.tables().counts().queues, 3);
-    world.one(Command::SetLevel(LEVEL));
-    world.check();
-    assert_eq!(world.state.tables().counts().queues, 1);
-    world.create("d", vec![task("d")]);
-    world.check();
-    assert_eq!(world.get("d").map(|task| task.queue), Some(name("d")));
 }
 
 #[test]

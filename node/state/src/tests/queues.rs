@@ -1,14 +1,10 @@
 //! Queue settings: what each limit allows, and which claims are woken when it lifts.
 
-use taskstore_proto::v1::{QueueRules, Wait};
+use taskstore_proto::v1::{QueueSettings, Wait};
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ExtendLease, HeldLease, SettingsChange};
-use crate::model::{Encoded, Level, Links, TaskState, WritePart, WriteRejection};
-
-fn world() -> World {
-    World::at_level(3, Limits::default())
-}
+use crate::model::{Encoded, Links, TaskState, WritePart, WriteRejection};
 
 impl World {
     fn set(&mut self, change: SettingsChange) {
@@ -24,18 +20,18 @@ impl World {
         self.check();
     }
 
-    fn rules(&mut self, rules: QueueRules) {
-        self.set(SettingsChange::Settings(Encoded(rules)));
+    pub fn configure(&mut self, settings: QueueSettings) {
+        self.set(SettingsChange::Settings(Encoded(settings)));
     }
 
-    fn fill(&mut self, count: usize) {
+    pub fn fill(&mut self, count: usize) {
         let tasks = (1..=count).map(|n| task(&format!("t{n}"))).collect();
         assert!(self.create("q", tasks).iter().all(Result::is_ok));
     }
 
     /// Returns the ids of the tasks that a claim gets, with their tokens.
-    fn start(&mut self, claim_id: &str, tasks_max: u32) -> Vec<(String, Token)> {
-        let claimed = self.claim(claim_of(&["q"], claim_id, tasks_max));
+    pub fn start(&mut self, claim_id: &str, max_tasks: u32) -> Vec<(String, Token)> {
+        let claimed = self.claim(claim_of(&["q"], claim_id, max_tasks));
         self.check();
         let ids = claimed
             .into_iter()
@@ -54,7 +50,7 @@ impl World {
 
 #[test]
 fn a_paused_queue_dispatches_nothing() {
-    let mut world = world();
+    let mut world = World::new();
     world.fill(2);
     let first = world.start("c1", 1);
     world.set(SettingsChange::Paused(true));
@@ -76,10 +72,10 @@ fn a_paused_queue_dispatches_nothing() {
 
 #[test]
 fn the_concurrency_limit_counts_running_tasks() {
-    let mut world = world();
-    world.rules(QueueRules {
-        running_max: 2,
-        ..QueueRules::default()
+    let mut world = World::new();
+    world.configure(QueueSettings {
+        max_concurrency: 2,
+        ..QueueSettings::default()
     });
     world.fill(5);
     let two = world.start("c1", 9);
@@ -104,67 +100,71 @@ fn the_concurrency_limit_counts_running_tasks() {
     assert_eq!(world.available(), 2);
 }
 
-#[test]
-fn the_rate_limit_spans_claims_and_wakes_them_when_it_lifts() {
-    let mut world = world();
-    world.rules(QueueRules {
-        starts_max: 3,
-        starts_per_ms: 1_600,
-        ..QueueRules::default()
+/// Exhausts a rate limit whose period is 1,600 ms, and returns how long it takes to lift.
+pub fn rate_window_ms(mut world: World) -> u64 {
+    world.configure(QueueSettings {
+        rate_limit: 3,
+        rate_period_ms: 1_600,
+        ..QueueSettings::default()
     });
     world.fill(9);
     assert_eq!(world.start("c1", 2).len(), 2);
     assert_eq!(world.start("c2", 2).len(), 1);
     assert_eq!((world.available(), world.waits_for("t4")), (0, Wait::Rate));
     let due_ms = world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms;
-    assert_eq!(
-        due_ms, 1_700,
-        "a period, and the share of it in which the tasks started"
-    );
     world.state.take_ready_queues();
     world.pass(due_ms - 1);
     assert_eq!(world.state.take_ready_queues(), []);
     world.pass(1);
     assert_eq!(world.state.take_ready_queues().len(), 1);
     assert_eq!(world.start("c3", 9).len(), 3);
+    due_ms
+}
+
+#[test]
+fn the_rate_limit_spans_claims_and_wakes_them_when_it_lifts() {
+    assert_eq!(rate_window_ms(World::new()), 1_600);
+}
+
+/// Starts two tasks 9 s apart under a limit of two, and shortens its period to 1,600 ms. Returns how many more start
+/// at once.
+pub fn shorten_the_period(mut world: World, window_ms: u64) -> usize {
+    let rate = |rate_period_ms| QueueSettings {
+        rate_limit: 2,
+        rate_period_ms,
+        ..QueueSettings::default()
+    };
+    world.configure(rate(160_000));
+    world.fill(9);
+    assert_eq!(world.start("c1", 1).len(), 1);
+    world.pass(9_000);
+    assert_eq!(world.start("c2", 1).len(), 1);
+    world.configure(rate(1_600));
+    let started = world.start("c3", 9).len();
+    world.pass(window_ms - 1);
+    assert_eq!(world.start("c4", 9).len(), 0);
+    world.pass(1);
+    assert_eq!(world.start("c5", 9).len(), 2);
+    started
 }
 
 #[test]
 fn a_shorter_period_counts_the_tasks_that_have_just_started() {
-    let rate = |starts_per_ms| QueueRules {
-        starts_max: 2,
-        starts_per_ms,
-        ..QueueRules::default()
-    };
-    for (level, started) in [(3, 2), (4, 0)] {
-        let mut world = World::at_level(level, Limits::default());
-        world.rules(rate(160_000));
-        world.fill(9);
-        // Both start in the first bucket of the long period.
-        assert_eq!(world.start("c1", 1).len(), 1);
-        world.pass(9_000);
-        assert_eq!(world.start("c2", 1).len(), 1);
-        world.rules(rate(1_600));
-        assert_eq!(world.start("c3", 9).len(), started, "at level {level}");
-        world.pass(1_699);
-        assert_eq!(world.start("c4", 9).len(), 0);
-        world.pass(1);
-        assert_eq!(world.start("c5", 9).len(), 2);
-    }
+    assert_eq!(shorten_the_period(World::new(), 1_600), 1);
 }
 
 #[test]
 fn queue_retry_settings_apply_unless_the_task_overrides_them() {
-    let mut world = world();
-    world.rules(QueueRules {
-        attempts_max: 2,
-        crashes_max: 1,
-        retry_ms_first: 100,
-        retry_ms_max: 150,
-        ..QueueRules::default()
+    let mut world = World::new();
+    world.configure(QueueSettings {
+        max_attempts: 2,
+        max_lease_expirations: 1,
+        backoff_initial_ms: 100,
+        backoff_max_ms: 150,
+        ..QueueSettings::default()
     });
-    let new = |text: &str, attempts_max| NewTask {
-        attempts_max,
+    let new = |text: &str, max_attempts| NewTask {
+        max_attempts,
         ..task(text)
     };
     world.create("q", vec![new("own", 3), new("usual", 0)]);
@@ -176,17 +176,17 @@ fn queue_retry_settings_apply_unless_the_task_overrides_them() {
         assert!((100..=longest_ms).contains(&due_ms), "{due_ms}");
         world.pass(longest_ms);
     }
-    assert_eq!(world.get("usual").unwrap().state, TaskState::Discarded);
-    assert_eq!(world.get("own").unwrap().state, TaskState::Available);
+    assert_eq!(world.state_of("usual"), Some(TaskState::Discarded));
+    assert_eq!(world.state_of("own"), Some(TaskState::Available));
     world.start("c3", 1);
     world.pass(31_000);
     assert_eq!(
-        world.get("own").unwrap().state,
-        TaskState::Discarded,
+        world.state_of("own"),
+        Some(TaskState::Discarded),
         "one crash is enough"
     );
     // The settings have changed since the create was first sent.
-    world.rules(QueueRules::default());
+    world.configure(QueueSettings::default());
     let again = world.create("q", vec![new("usual", 0)]);
     assert!(
         matches!(again[0], Err(Rejection::AlreadyEnded { .. })),
@@ -196,23 +196,23 @@ fn queue_retry_settings_apply_unless_the_task_overrides_them() {
 
 #[test]
 fn retention_follows_the_queue_settings() {
-    let mut world = world();
+    let mut world = World::new();
     world.fill(4);
     for (id, token) in world.start("c1", 3) {
         world.settle(&id, token, complete()).unwrap();
     }
-    let keep = |keep_ms, keep_tasks| QueueRules {
-        keep_ms,
-        keep_tasks,
-        ..QueueRules::default()
+    let keep = |retention_ms, retention_count| QueueSettings {
+        retention_ms,
+        retention_count,
+        ..QueueSettings::default()
     };
-    world.rules(keep(0, 2));
+    world.configure(keep(0, 2));
     world.pass(59_000);
     assert!(world.get("t1").is_some(), "a caller may still ask for it");
     world.pass(1_000);
     world.check();
     assert_eq!((world.get("t1"), world.get("t2").is_some()), (None, true));
-    world.rules(keep(90_000, 0));
+    world.configure(keep(90_000, 0));
     world.pass(29_000);
     assert!(world.get("t2").is_some());
     world.pass(1_000);
@@ -220,7 +220,7 @@ fn retention_follows_the_queue_settings() {
     assert_eq!((world.get("t2"), world.get("t3")), (None, None));
     assert!(world.get("t4").is_some(), "it still has to run");
     // Completed tasks stay for three days, longer than by default.
-    world.rules(keep(3 * 24 * 3_600_000, 0));
+    world.configure(keep(3 * 24 * 3_600_000, 0));
     for (id, token) in world.start("c2", 3) {
         world.settle(&id, token, complete()).unwrap();
     }
@@ -232,7 +232,7 @@ fn retention_follows_the_queue_settings() {
 
 #[test]
 fn settings_can_precede_the_first_task_and_defaults_are_not_stored() {
-    let mut world = world();
+    let mut world = World::new();
     world.set(SettingsChange::Paused(false));
     assert_eq!(world.state.tables().counts().queues, 0);
     world.set(SettingsChange::Paused(true));
@@ -244,10 +244,10 @@ fn settings_can_precede_the_first_task_and_defaults_are_not_stored() {
 
 #[test]
 fn a_late_worker_resumes_unless_its_slot_was_taken() {
-    let mut world = world();
-    world.rules(QueueRules {
-        running_max: 1,
-        ..QueueRules::default()
+    let mut world = World::new();
+    world.configure(QueueSettings {
+        max_concurrency: 1,
+        ..QueueSettings::default()
     });
     world.fill(2);
     let token = world.start("c1", 1)[0].1;
@@ -262,88 +262,84 @@ fn a_late_worker_resumes_unless_its_slot_was_taken() {
     world.check();
 }
 
-#[test]
-fn tasks_resumed_in_one_transaction_share_the_concurrency_limits() {
-    let of_queue = QueueRules {
-        running_max: 1,
-        ..QueueRules::default()
+/// Extends two expired leases in one transaction, although only one task may run. Returns whether that is accepted.
+pub fn resume_together(mut world: World, settings: QueueSettings) -> bool {
+    world.configure(settings);
+    let links = Links {
+        group: "g".into(),
+        parent: None,
     };
-    let of_group = QueueRules {
-        group_running_max: 1,
-        ..QueueRules::default()
-    };
-    for (level, rules) in [(3, of_queue), (4, of_queue), (4, of_group)] {
-        let mut world = World::at_level(level, Limits::default());
-        world.rules(rules);
-        let links = Links {
-            group: "g".into(),
-            parent: None,
-        };
-        world.one(Command::CreateLinked(create_of(
-            "q",
-            vec![
-                (task("t1"), (None, links.clone()).into()).into(),
-                (task("t2"), (None, links.clone()).into()).into(),
-            ],
-        )));
-        let extends = ["t1", "t2"].map(|text| {
-            let token = world.start(text, 1)[0].1;
-            // The lease expires.
-            world.pass(31_000);
-            Effect::Extend(ExtendLease {
-                held: HeldLease::Task {
-                    id: id(text),
-                    token,
-                },
-                lease_ms: 0,
-            })
-        });
-        let both = world.write(Vec::new(), extends.to_vec());
-        let expected = match level {
-            3 => Ok(true),
-            _ => Err(WriteRejection {
-                at: Some(WritePart::Effect(1)),
-                rejection: Rejection::LeaseLost { id: id("t2") },
-            }),
-        };
-        assert_eq!(both.map(|written| written.done), expected, "{rules:?}");
-        if level > 3 {
+    let tasks = ["t1", "t2"].map(|text| with_options(task(text), (None, links.clone())));
+    world.create_all(create_of("q", tasks.into()));
+    let extends = ["t1", "t2"].map(|text| {
+        let token = world.start(text, 1)[0].1;
+        // The lease expires.
+        world.pass(31_000);
+        Effect::Extend(ExtendLease {
+            held: HeldLease::Task {
+                id: id(text),
+                token,
+            },
+            lease_ms: 0,
+        })
+    });
+    let both = world.write(Vec::new(), extends.to_vec());
+
+    match &both {
+        Ok(written) => assert!(written.done),
+        Err(rejected) => {
+            let at = Some(WritePart::Effect(1));
+            let rejection = Rejection::LeaseLost { id: id("t2") };
+            assert_eq!(*rejected, WriteRejection { at, rejection });
             world.done(extends[1..].to_vec());
         }
-        world.check();
     }
+    world.check();
+    both.is_ok()
+}
+
+#[test]
+fn tasks_resumed_in_one_transaction_share_the_concurrency_limits() {
+    let of_queue = QueueSettings {
+        max_concurrency: 1,
+        ..QueueSettings::default()
+    };
+    let of_group = QueueSettings {
+        max_group_concurrency: 1,
+        ..QueueSettings::default()
+    };
+    for settings in [of_queue, of_group] {
+        assert!(!resume_together(World::new(), settings), "{settings:?}");
+    }
+}
+
+pub fn backoff_below_the_initial_delay(mut world: World) -> u64 {
+    world.configure(QueueSettings {
+        backoff_max_ms: 200,
+        ..QueueSettings::default()
+    });
+    world.fill(1);
+    let (id, token) = world.start("c1", 1).remove(0);
+    world.settle(&id, token, fail()).unwrap();
+    world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms
 }
 
 #[test]
 fn a_backoff_maximum_below_the_default_initial_delay_applies() {
-    for (level, most_ms) in [(4, 1_100), (5, 220)] {
-        let mut world = World::at_level(level, Limits::default());
-        world.rules(QueueRules {
-            retry_ms_max: 200,
-            ..QueueRules::default()
-        });
-        world.fill(1);
-        let (id, token) = world.start("c1", 1).remove(0);
-        world.settle(&id, token, fail()).unwrap();
-        let due_ms = world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms;
-        assert!(due_ms >= most_ms * 10 / 11 && due_ms <= most_ms, "{due_ms}");
-    }
+    let due_ms = backoff_below_the_initial_delay(World::new());
+    assert!((200..=220).contains(&due_ms), "{due_ms}");
 }
 
 #[test]
 fn one_start_an_hour_is_one_every_hour() {
     const HOUR: u64 = 3_600_000;
-    let mut world = World::at_level(4, Limits::default());
-    world.rules(QueueRules {
-        starts_max: 1,
-        starts_per_ms: HOUR,
-        ..QueueRules::default()
+    let mut world = World::new();
+    world.configure(QueueSettings {
+        rate_limit: 1,
+        rate_period_ms: HOUR,
+        ..QueueSettings::default()
     });
     world.fill(9);
-    assert_eq!(world.start("c0", 9).len(), 1);
-    // An earlier start counts for at most one more bucket.
-    world.one(Command::SetLevel(Level(5)));
-    world.pass(HOUR + HOUR / 16);
     for hour in 1..5 {
         assert_eq!(world.start(&format!("c{hour}"), 9).len(), 1);
         world.pass(HOUR - 1);

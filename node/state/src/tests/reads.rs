@@ -174,12 +174,12 @@ fn queues_are_listed_by_name_in_pages_of_any_size() {
         ("bank", "mail"),
         ("zoo", "zebra"),
     ] {
-        let create = LegacyCreate {
+        let create = CreateTasks {
             namespace: name(namespace),
             queue: name(queue),
-            tasks: vec![task(queue)],
+            tasks: vec![creation(queue, Default::default())],
         };
-        world.apply(vec![Command::Create(create)]);
+        world.create_all(create);
     }
     let all = [
         "bank/mail",

@@ -1,40 +1,32 @@
-//! Retries and dead letters, from feature level 2 on.
+//! Retries and dead letters.
 
 use super::*;
-use crate::model::{Level, Rejection, TaskState};
+use crate::model::{Rejection, TaskState};
 use limits::ATTEMPTS_DEFAULT;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-fn world() -> World {
-    World::at_level_2(Limits::default())
-}
-
-fn claim(world: &mut World, text: &str) -> Token {
+pub fn claim(world: &mut World, text: &str) -> Token {
     let tasks = world.claim(claim_of(&["q"], &format!("c{}", world.index), 1));
     assert_eq!(tasks[0].task.id.to_string(), text);
     tasks[0].token
 }
 
-fn create(world: &mut World, text: &str) {
+pub fn create(world: &mut World, text: &str) {
     let created = world.create_one(task(text));
     created.expect("within the limits");
 }
 
-fn give_up(world: &mut World, text: &str) {
+pub fn dead_letter(world: &mut World, text: &str) {
     create(world, text);
     let token = claim(world, text);
     world.settle(text, token, discard()).expect("settled");
 }
 
-fn state(world: &World, text: &str) -> Option<TaskState> {
-    world.get(text).map(|view| view.state)
-}
-
 #[test]
 fn a_discarded_task_runs_again_with_all_its_attempts_for_two_weeks() {
-    let mut world = world();
-    give_up(&mut world, "a");
+    let mut world = World::new();
+    dead_letter(&mut world, "a");
     assert_eq!(world.payloads[&1], "a");
     world.pass(14 * DAY_MS - 1);
     let task_state = world.act("a", Action::Run).expect("the payload is there");
@@ -45,110 +37,23 @@ fn a_discarded_task_runs_again_with_all_its_attempts_for_two_weeks() {
     world.settle("a", token, discard()).expect("settled");
     world.check();
     world.pass(14 * DAY_MS);
-    assert_eq!(state(&world, "a"), None);
+    assert_eq!(world.state_of("a"), None);
     assert!(world.payloads.is_empty());
-    world.check();
-}
-
-#[test]
-fn payloads_of_discarded_tasks_are_evicted_oldest_first() {
-    let mut world = World::at_level_2(Limits {
-        payloads_bytes_max: 10,
-        ..Limits::default()
-    });
-    for text in ["four", "five5"] {
-        give_up(&mut world, text);
-        world.pass(1_000);
-    }
-    assert_eq!(world.state.payload_bytes(), 9);
-    assert_eq!(world.state.unfinished_payload_bytes(), 0);
-    create(&mut world, "x");
-    assert_eq!(world.payloads.len(), 3, "no eviction was needed");
-    create(&mut world, "abc");
-    assert_eq!(
-        world.act("four", Action::Run),
-        Err(Rejection::PayloadGone { id: id("four") })
-    );
-    assert_eq!(state(&world, "four"), Some(TaskState::Discarded));
-    world.check();
-    world
-        .act("five5", Action::Run)
-        .expect("the younger one kept its payload");
-    let full = world.create_one(task("yz"));
-    assert!(matches!(full, Err(Rejection::Full { .. })), "{full:?}");
-}
-
-#[test]
-fn a_task_that_was_discarded_at_level_1_has_no_payload() {
-    let mut world = World::new();
-    give_up(&mut world, "a");
-    world.apply(vec![Command::SetLevel(Level(2))]);
-    assert_eq!(
-        world.act("a", Action::Run),
-        Err(Rejection::PayloadGone { id: id("a") })
-    );
-    world.check();
-}
-
-#[test]
-fn a_full_store_deletes_completed_tasks_before_discarded_ones() {
-    let mut world = World::at_level_2(Limits {
-        task_rows_max: 32,
-        ..Limits::default()
-    });
-    give_up(&mut world, "dead");
-    for n in 0..100 {
-        let text = format!("t{n}");
-        create(&mut world, &text);
-        let token = claim(&mut world, &text);
-        world.settle(&text, token, complete()).expect("settled");
-        world.pass(10_000);
-    }
-    assert_eq!(state(&world, "dead"), Some(TaskState::Discarded));
-    for n in 0..60 {
-        give_up(&mut world, &format!("d{n}"));
-        world.pass(10_000);
-    }
-    assert_eq!(state(&world, "dead"), None, "then the oldest goes");
-    world.check();
-}
-
-/// A caller that lost its response retries the create, and the task must not run twice.
-#[test]
-fn a_store_full_of_discarded_tasks_keeps_new_results_for_a_minute() {
-    let mut world = World::at_level_2(Limits {
-        task_rows_max: 32,
-        ..Limits::default()
-    });
-    for n in 0..32 {
-        give_up(&mut world, &format!("d{n}"));
-        world.pass(10_000);
-    }
-    for n in 0..20 {
-        let text = format!("t{n}");
-        create(&mut world, &text);
-        let token = claim(&mut world, &text);
-        world.settle(&text, token, complete()).expect("settled");
-        for _ in 0..2 {
-            world.pass(10_000);
-            assert_eq!(state(&world, &text), Some(TaskState::Completed));
-        }
-    }
     world.check();
 }
 
 #[test]
 fn the_default_attempts_last_longer_than_a_day() {
     for crashes in [false, true] {
-        let mut world = world();
+        let mut world = World::new();
         let unnamed = NewTask {
-            attempts_max: 0,
+            max_attempts: 0,
             ..task("a")
         };
         world.create_one(unnamed).expect("created");
         let view = world.get("a").expect("there");
-        assert_eq!(view.attempts_max, ATTEMPTS_DEFAULT);
-        while state(&world, "a") != Some(TaskState::Discarded) {
+        assert_eq!(view.max_attempts, ATTEMPTS_DEFAULT);
+        while world.state_of("a") != Some(TaskState::Discarded) {
             let token = claim(&mut world, "a");
             if crashes {
                 world.lease_time_ms += 30_000;
@@ -156,7 +61,7 @@ fn the_default_attempts_last_longer_than_a_day() {
             } else {
                 world.settle("a", token, fail()).expect("settled");
             }
-            if state(&world, "a") == Some(TaskState::Retryable) {
+            if world.state_of("a") == Some(TaskState::Retryable) {
                 let due_ms = world.state.next_deadlines().wall_time_ms;
                 world.wall_time_ms = due_ms.expect("the next attempt").0;
                 world.tick();
@@ -169,20 +74,19 @@ fn the_default_attempts_last_longer_than_a_day() {
 }
 
 #[test]
-fn a_create_without_attempts_is_the_retry_of_one_with_an_earlier_default() {
+fn a_resent_create_without_max_attempts_matches_any_value() {
     let mut world = World::new();
-    let with = |attempts_max| NewTask {
-        attempts_max,
+    let with = |max_attempts| NewTask {
+        max_attempts,
         ..task("a")
     };
-    let created = |world: &mut World, attempts_max| {
-        let created = world.create_one(with(attempts_max));
+    let created = |world: &mut World, max_attempts| {
+        let created = world.create_one(with(max_attempts));
         created.map(|created| created.existed)
     };
-    assert_eq!(created(&mut world, 10), Ok(false));
-    world.apply(vec![Command::SetLevel(Level(2))]);
+    assert_eq!(created(&mut world, 7), Ok(false));
     assert_eq!(created(&mut world, 0), Ok(true));
-    assert_eq!(created(&mut world, 10), Ok(true));
+    assert_eq!(created(&mut world, 7), Ok(true));
     let other = Err(Rejection::Duplicate { id: id("a") });
     assert_eq!(created(&mut world, 11), other);
 }
@@ -190,23 +94,23 @@ fn a_create_without_attempts_is_the_retry_of_one_with_an_earlier_default() {
 #[test]
 fn a_late_result_is_accepted_until_the_task_is_claimed_again() {
     for action in [complete(), fail(), SettleAction::Release] {
-        let mut world = world();
+        let mut world = World::new();
         create(&mut world, "a");
         let first = claim(&mut world, "a");
         world.pass(30_000);
-        assert_eq!(state(&world, "a"), Some(TaskState::Retryable));
+        assert_eq!(world.state_of("a"), Some(TaskState::Retryable));
         let settled = world.settle("a", first, action.clone()).expect("in time");
-        assert_eq!(state(&world, "a"), Some(settled.state));
+        assert_eq!(world.state_of("a"), Some(settled.state));
         assert_eq!(world.settle("a", first, action), Ok(settled), "retried");
         world.check();
     }
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     let first = claim(&mut world, "a");
     world.pass(30_000);
     // The task's worker was paused, and resumes.
     assert_eq!(world.extend("a", first, 0), Ok(30_000));
-    assert_eq!(state(&world, "a"), Some(TaskState::Running));
+    assert_eq!(world.state_of("a"), Some(TaskState::Running));
     world.check();
     world.pass(30_000);
     world.pass(4_000);
@@ -220,18 +124,18 @@ fn a_late_result_is_accepted_until_the_task_is_claimed_again() {
 
 #[test]
 fn a_result_from_before_a_restore_is_rejected() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     let token = claim(&mut world, "a");
     world.rewrite();
-    assert_eq!(state(&world, "a"), Some(TaskState::Available));
+    assert_eq!(world.state_of("a"), Some(TaskState::Available));
     let lost = Err(Rejection::LeaseLost { id: id("a") });
     assert_eq!(world.settle("a", token, complete()), lost);
 }
 
 #[test]
 fn a_task_that_succeeded_at_once_has_one_attempt() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     let token = claim(&mut world, "a");
     world.settle("a", token, complete()).expect("settled");
@@ -241,7 +145,7 @@ fn a_task_that_succeeded_at_once_has_one_attempt() {
 #[test]
 fn nothing_waits_for_a_clock_that_was_ahead_once() {
     let hour_ms = 3_600_000;
-    let mut world = world();
+    let mut world = World::new();
     for text in ["failed", "crashed", "other"] {
         create(&mut world, text);
     }
@@ -258,7 +162,7 @@ fn nothing_waits_for_a_clock_that_was_ahead_once() {
         ..task("soon")
     };
     world.create_one(soon).expect("created");
-    assert_eq!(state(&world, "soon"), Some(TaskState::Scheduled));
+    assert_eq!(world.state_of("soon"), Some(TaskState::Scheduled));
     world.state = reload(&world.state);
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
@@ -268,14 +172,14 @@ fn nothing_waits_for_a_clock_that_was_ahead_once() {
     );
     world.pass(2_000);
     for text in ["failed", "crashed", "soon"] {
-        assert_eq!(state(&world, text), Some(TaskState::Available), "{text}");
+        assert_eq!(world.state_of(text), Some(TaskState::Available), "{text}");
     }
     world.check();
 }
 
 #[test]
 fn the_age_of_a_queue_counts_from_when_a_task_became_available() {
-    let mut world = world();
+    let mut world = World::new();
     let age = |world: &World| {
         let stats = world
             .state
@@ -305,7 +209,7 @@ fn the_age_of_a_queue_counts_from_when_a_task_became_available() {
 
 #[test]
 fn a_task_that_is_run_before_its_time_comes_before_newer_ones() {
-    let mut world = world();
+    let mut world = World::new();
     let later = NewTask {
         not_before_ms: START_MS + DAY_MS,
         ..task("later")
@@ -320,7 +224,7 @@ fn a_task_that_is_run_before_its_time_comes_before_newer_ones() {
 
 #[test]
 fn a_delayed_release_costs_no_attempt() {
-    let mut world = world();
+    let mut world = World::new();
     create(&mut world, "a");
     let token = claim(&mut world, "a");
     world.settle("a", token, fail()).expect("settled");
@@ -330,11 +234,11 @@ fn a_delayed_release_costs_no_attempt() {
         let later = SettleAction::ReleaseLater { delay_ms: DAY_MS };
         world.settle("a", token, later).expect("put off");
         world.pass(DAY_MS - 1);
-        assert_eq!(state(&world, "a"), Some(TaskState::Retryable));
+        assert_eq!(world.state_of("a"), Some(TaskState::Retryable));
         world.pass(1);
     }
     let view = world.get("a").expect("there");
-    assert_eq!((view.attempts, view.abandonments), (1, 0));
+    assert_eq!((view.attempts, view.lease_expirations), (1, 0));
     let token = claim(&mut world, "a");
     world.settle("a", token, fail()).expect("settled");
     let back_off_ms = back_off_ms(2, 1);

@@ -32,7 +32,7 @@ fn row(seq: u64) -> TaskRow {
         lease_ms: 1,
         queue: QueueId(0),
         payload_bytes: 0,
-        attempts_max: 1,
+        max_attempts: 1,
         priority: 0,
         fresh: InitialPhase::Available,
     }

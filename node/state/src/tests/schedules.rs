@@ -5,17 +5,13 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ScheduleChange, SetSchedule};
-use crate::model::{Level, ScheduleRow, ScheduleTick, TaskOptions, TaskState};
+use crate::model::{
+    Feature, LimitKind, Quotas, Resource, ScheduleRow, ScheduleTick, TaskOptions, TaskState,
+};
 use crate::testing::golden::Golden;
 use limits::SCHEDULE_RETRY_MS;
 
 const HOUR: u64 = 3_600_000;
-
-fn world(limits: Limits) -> World {
-    let mut world = World::with(limits);
-    world.one(Command::SetLevel(Level(3)));
-    world
-}
 
 /// An hourly schedule whose tasks have this payload.
 pub fn hourly(payload: &str) -> v1::Schedule {
@@ -31,13 +27,23 @@ pub fn hourly(payload: &str) -> v1::Schedule {
     }
 }
 
-pub fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
-    Command::Schedule(ScheduleChange::Set(SetSchedule {
+fn definition(name: &str, schedule: v1::Schedule, next_ms: u64) -> SetSchedule {
+    SetSchedule {
         namespace: super::name("ns"),
         name: super::name(name),
         definition: schedule.encode_to_vec().into(),
         next_ms,
-    }))
+    }
+}
+
+pub fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
+    Command::Schedule(ScheduleChange::Set(definition(name, schedule, next_ms)))
+}
+
+pub fn redefine(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
+    Command::Schedule(ScheduleChange::Redefine(definition(
+        name, schedule, next_ms,
+    )))
 }
 
 /// The tick that a leader would propose for this row.
@@ -50,12 +56,17 @@ pub fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
         name: row.name.clone(),
         revision: row.revision,
         next_ms,
-        create: create_of("q", vec![(task, TaskOptions::default()).into()]),
+        create: create_of("q", vec![with_options(task, TaskOptions::default())]),
     }
 }
 
+fn set_key(tick: &mut ScheduleTick, unique: UniqueKey) {
+    let new = &mut tick.create.tasks[0];
+    *new = with_options(new.task.clone(), Some(unique));
+}
+
 impl World {
-    fn schedule(&mut self, command: Command) -> Result<ScheduleRow, Rejection> {
+    pub fn schedule(&mut self, command: Command) -> Result<ScheduleRow, Rejection> {
         let done = match self.one(command) {
             Outcome::Schedule(done) => done.map(|row| row.expect("it was set")),
             other => panic!("{other:?}"),
@@ -65,8 +76,11 @@ impl World {
     }
 
     fn ticks(&mut self, ticks: &[ScheduleTick]) {
-        let ticks = Command::Schedule(ScheduleChange::Tick(ticks.to_vec()));
-        assert_eq!(self.one(ticks), Outcome::Done);
+        let change = match self.state.feature_level().has(Feature::TaskDetails) {
+            true => ScheduleChange::TickAll(ticks.to_vec()),
+            false => ScheduleChange::Tick(ticks.to_vec()),
+        };
+        assert_eq!(self.one(Command::Schedule(change)), Outcome::Done);
         self.check();
     }
 
@@ -77,8 +91,40 @@ impl World {
 }
 
 #[test]
+fn a_resume_needs_the_revision_from_which_its_tick_was_computed() {
+    let mut world = World::new();
+    let first = world
+        .schedule(set("s", hourly("a"), START_MS + HOUR))
+        .expect("set");
+    let (namespace, schedule) = (|| name("ns"), || name("s"));
+    let pause = ScheduleChange::Pause {
+        namespace: namespace(),
+        name: schedule(),
+    };
+    world.schedule(Command::Schedule(pause)).expect("paused");
+    let second = world
+        .schedule(redefine("s", hourly("b"), START_MS + HOUR))
+        .expect("set");
+    assert!(second.pause().paused && second.next_ms.0 == 0);
+    let next_ticks = [first.revision, second.revision].map(|revision| {
+        let resume = ScheduleChange::Resume {
+            namespace: namespace(),
+            name: schedule(),
+            revision,
+            next_ms: START_MS + HOUR,
+        };
+        world
+            .schedule(Command::Schedule(resume))
+            .expect("it exists")
+            .next_ms
+            .0
+    });
+    assert_eq!(next_ticks, [0, START_MS + HOUR]);
+}
+
+#[test]
 fn a_tick_that_two_leaders_propose_is_done_once() {
-    let mut world = world(Limits::default());
+    let mut world = World::new();
     let first_ms = START_MS + HOUR;
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -91,14 +137,14 @@ fn a_tick_that_two_leaders_propose_is_done_once() {
     world.ticks(&[tick]);
     assert_eq!(world.state.task_rows(), 1);
     let task = world.get(&format!("s-{first_ms}")).expect("created");
-    assert_eq!((task.queue, task.payload_bytes), (name("q"), 7));
+    assert_eq!((&*task.queue, task.payload_bytes), ("q", 7));
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + HOUR, first_ms));
 }
 
 #[test]
 fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
-    let mut world = world(Limits::default());
+    let mut world = World::new();
     let first_ms = START_MS + HOUR;
     let seen = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -126,7 +172,7 @@ fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
 
 #[test]
 fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
-    let mut world = world(Limits::default());
+    let mut world = World::new();
     let before = world.schedule(set("s", hourly("a"), START_MS + 5));
     let again = world.schedule(set("s", hourly("a"), START_MS + 9));
     assert_eq!(again, before, "nothing has changed");
@@ -151,7 +197,7 @@ fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
 
 #[test]
 fn a_tick_with_a_taken_id_or_unique_key_only_advances_the_schedule() {
-    let mut world = world(Limits::default());
+    let mut world = World::new();
     let first_ms = START_MS + HOUR;
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -164,24 +210,26 @@ fn a_tick_with_a_taken_id_or_unique_key_only_advances_the_schedule() {
     let unique = unique_while_running("k");
     world.create_unique("u", unique.clone()).expect("created");
     let mut second = tick(&row, first_ms + 2 * HOUR);
-    second.create.tasks[0].options = Some(unique).into();
+    set_key(&mut second, unique);
     world.ticks(&[second]);
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + 2 * HOUR, 0));
     assert_eq!(world.state.task_rows(), 2);
 }
 
-#[test]
-fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
-    let mut world = world(Limits {
-        payloads_bytes_max: 10,
-        ..Limits::default()
-    });
+/// The payload must fill the store, and leave room for the task of a tick when it is gone.
+pub fn tick_waits_for_room(mut world: World, payload_bytes: usize) {
     let first_ms = START_MS + HOUR;
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
         .expect("set");
-    world.create("q", vec![task("0123456789")]);
+    let payload = vec![0; payload_bytes].into();
+    world
+        .create_one(NewTask {
+            payload,
+            ..task("large")
+        })
+        .expect("it fits");
     world.pass(HOUR);
     world.ticks(&[tick(&row, first_ms + HOUR)]);
     let waiting = world.row("s");
@@ -189,18 +237,39 @@ fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
     let due = world.state.next_deadlines().schedule_ms;
     assert_eq!(due, Some(WallTime(first_ms + SCHEDULE_RETRY_MS)));
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    world
-        .settle("0123456789", token, complete())
-        .expect("settled");
+    world.settle("large", token, complete()).expect("settled");
     world.pass(SCHEDULE_RETRY_MS);
     world.ticks(&[tick(&waiting, first_ms + HOUR)]);
     assert!(world.get(&format!("s-{first_ms}")).is_some());
 }
 
+#[test]
+fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
+    // The large task and its queue take all that the namespace may use.
+    let mut full = World::new();
+    full.one(set("s", hourly("a"), START_MS + HOUR));
+    let payload = vec![0; 10_000].into();
+    full.create_one(NewTask {
+        payload,
+        ..task("large")
+    })
+    .expect("it fits");
+    let quota = v1::Quota {
+        namespaces: vec!["ns".into()],
+        memory_bytes: 0,
+        storage_bytes: full.state.total_bytes(Resource::Storage),
+    };
+    let mut world = World::new();
+    world.one(Command::SetQuotas(
+        Quotas::parse(&[quota]).expect("a quota"),
+    ));
+    tick_waits_for_room(world, 10_000);
+}
+
 /// The leader then recomputes the next tick.
 #[test]
 fn a_schedule_is_checked_on_time_after_the_clock_was_a_year_ahead() {
-    let mut world = world(Limits::default());
+    let mut world = World::new();
     let year = 365 * 24 * HOUR;
     world.wall_time_ms += year;
     let next_ms = world.wall_time_ms + HOUR;
@@ -223,10 +292,8 @@ fn a_schedule_is_checked_on_time_after_the_clock_was_a_year_ahead() {
 
 #[test]
 fn schedules_are_limited_and_paginated() {
-    let bytes = hourly("a").encode_to_vec().len() as u64 + 1;
-    let mut world = world(Limits {
-        schedules_max: 3,
-        schedules_bytes_max: 3 * bytes,
+    let mut world = World::with(Limits {
+        schedules_max: 4,
         ..Limits::default()
     });
     let other = Command::Schedule(ScheduleChange::Set(SetSchedule {
@@ -238,20 +305,14 @@ fn schedules_are_limited_and_paginated() {
     world.schedule(other).expect("set");
     world.schedule(set("b", hourly("a"), 5)).expect("set");
     world.schedule(set("a", hourly("a"), 5)).expect("set");
-    let full = |bound: &str| {
-        Err(Rejection::Full {
-            bound: bound.into(),
-        })
-    };
+    let (limit, max) = (LimitKind::NamespaceSchedules, 2);
     assert_eq!(
         world.schedule(set("c", hourly("a"), 5)),
-        full("3 schedules in the store")
+        Err(Rejection::AtLimit { limit, max })
     );
-    assert_eq!(
-        world.schedule(set("a", hourly(&"a".repeat(99)), 5)),
-        full(&format!("{} bytes of schedules in the store", 3 * bytes))
-    );
-    world.schedule(set("a", hourly(""), 5)).expect("smaller");
+    world
+        .schedule(set("a", hourly("other"), 5))
+        .expect("changed");
 
     let page = |from: &str, count, bytes| {
         let (rows, next) = world.state.schedules(None, &name("ns"), from, count, bytes);
@@ -290,46 +351,50 @@ fn schedule_encodings_match_the_golden_file() {
     golden.line("set", ScheduleChange::Set(set));
     golden.line("delete", delete);
     let mut tick = tick(&row, 6);
-    tick.create.tasks[0].task.payload_hash = [7; 16];
+    let task = NewTask {
+        payload_hash: [7; 16],
+        ..tick.create.tasks[0].task.clone()
+    };
+    tick.create.tasks = vec![(task, TaskOptions::default()).into()];
     golden.line("tick", ScheduleChange::Tick(vec![tick]));
     golden.line("row", row);
     golden.check(include_str!("schedules.txt"));
 }
 
 /// A failed task holds the unique key during its backoff.
+pub fn failed_run_after_a_tick(mut world: World) -> TaskState {
+    let first_ms = START_MS + HOUR;
+    let row = world
+        .schedule(set("s", hourly("a"), first_ms))
+        .expect("set");
+    let unique = unique_while_running("clean-up");
+    let unique_tick = |row: &ScheduleRow| {
+        let mut tick = tick(row, row.next_ms.0 + HOUR);
+        set_key(&mut tick, unique.clone());
+        tick
+    };
+    world.ticks(&[unique_tick(&row)]);
+    let token = world.claim(claim_of(&["q"], "c1", 1)).remove(0).token;
+    let text = format!("s-{first_ms}");
+    let failed = retry_after("the disk is full", 2 * HOUR);
+    world.settle(&text, token, failed).expect("it runs");
+    let row = world.row("s");
+    world.ticks(&[unique_tick(&row)]);
+    assert_eq!(world.state.task_rows(), 1);
+    world.state_of(&text).expect("it exists")
+}
+
 #[test]
 fn a_tick_ends_the_backoff_of_a_failed_run() {
-    for (level, task_state) in [(4, TaskState::Retryable), (5, TaskState::Available)] {
-        let mut world = World::at_level(level, Limits::default());
-        let first_ms = START_MS + HOUR;
-        let row = world
-            .schedule(set("s", hourly("a"), first_ms))
-            .expect("set");
-        let unique = unique_while_running("clean-up");
-        let unique_tick = |row: &ScheduleRow| {
-            let mut tick = tick(row, row.next_ms.0 + HOUR);
-            tick.create.tasks[0].options = Some(unique.clone()).into();
-            tick
-        };
-        world.ticks(&[unique_tick(&row)]);
-        let token = world.claim(claim_of(&["q"], "c1", 1)).remove(0).token;
-        let text = format!("s-{first_ms}");
-        let failed = retry_after("the disk is full", 2 * HOUR);
-        world.settle(&text, token, failed).expect("it runs");
-        let row = world.row("s");
-        world.ticks(&[unique_tick(&row)]);
-        assert_eq!(world.state.task_rows(), 1);
-        let state = world.get(&text).map(|task| task.state);
-        assert_eq!(state, Some(task_state), "at level {level}");
-    }
+    assert_eq!(failed_run_after_a_tick(World::new()), TaskState::Available);
 }
 
 #[test]
 fn a_tick_into_a_full_queue_is_retried() {
     for (max_length, max_bytes) in [(1, 0), (0, 1)] {
-        let mut world = World::at_level(crate::model::Level::LATEST, Limits::default());
+        let mut world = World::new();
         let configure = |max_length, max_bytes| {
-            let settings = v1::QueueRules {
+            let settings = v1::QueueSettings {
                 max_length,
                 max_bytes,
                 ..Default::default()

@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 use taskstore_proto::v1;
 
 use super::*;
-use crate::model::{Level, TaskState};
+use crate::model::TaskState;
 use crate::query::{Failures, Fingerprint, Search, Selection, StepEnd, TaskFilter, collect};
 use limits::{FAILURE_GROUPS_COUNTED_MAX, FAILURE_GROUPS_MAX, SEARCH_STEP_ROWS_MAX};
 
 fn world_with(tasks: usize) -> World {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     world.create("q", (0..tasks).map(|n| task(&format!("t{n}"))).collect());
     world
 }
@@ -22,7 +22,7 @@ fn everything() -> Search {
 fn settle_next(world: &mut World, action: SettleAction) {
     let claimed = world.claim(claim_of(&["q"], "c", 1)).remove(0);
     world
-        .settle(&claimed.task.id.to_string(), claimed.token, action)
+        .settle(&claimed.task.id, claimed.token, action)
         .unwrap();
 }
 
@@ -69,7 +69,7 @@ fn a_group_begins_with_the_first_attempt_that_had_its_error() {
     world.create(
         "q",
         vec![NewTask {
-            attempts_max: 9,
+            max_attempts: 9,
             ..task("a")
         }],
     );

@@ -1,5 +1,7 @@
 //! Settles and extends are fenced and made idempotent by the lease token.
 
+use taskstore_proto::v1;
+
 use super::*;
 use crate::model::{Rejection, TaskState};
 
@@ -16,8 +18,8 @@ fn a_completed_task_keeps_its_result_and_drops_its_payload() {
     world.settle("a", token, complete()).expect("settled");
     let view = world.get("a").expect("the row is kept");
     assert_eq!(
-        (view.state, view.result.as_ref(), view.finished_ms),
-        (TaskState::Completed, &b"fine"[..], START_MS)
+        (view.state(), view.result.as_ref(), view.finished_ms),
+        (v1::TaskState::Completed, &b"fine"[..], START_MS)
     );
     assert!(world.payloads.is_empty());
     world.check();
@@ -58,7 +60,7 @@ fn a_settle_is_remembered_while_the_next_lease_runs_and_no_longer() {
 fn a_token_guessed_within_its_own_entry_settles_nothing() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
-    let token = Token::new(1, 2);
+    let token = Token::new(1, world.index + 1);
     let lease = lease_of("a", token);
     let outcomes = world.apply(vec![
         Command::Claim(claim_of(&["q"], "c", 1)),
@@ -148,35 +150,14 @@ fn a_worker_can_override_the_backoff() {
 }
 
 #[test]
-fn errors_of_tasks_that_stay_cannot_fill_the_store() {
-    let mut world = World::with(Limits {
-        results_bytes_max: 8_192,
-        ..Limits::default()
-    });
-    let mut kept = Vec::new();
-    for id in ["a", "b"] {
-        world.create_one(task(id)).expect("within the limits");
-        let token = world.claim(claim_of(&["q"], id, 1)).remove(0).token;
-        let action = SettleAction::Fail {
-            error: "ä".repeat(2_100),
-            retry_after_ms: None,
-            discard: false,
-        };
-        world.settle(id, token, action).expect("settled");
-        kept.push(world.get(id).expect("it stays").error.len());
-    }
-    assert_eq!(kept, [4_200, 32]);
-}
-
-#[test]
-fn a_release_costs_no_attempt_and_no_abandonment() {
+fn a_release_costs_no_attempt_and_no_lease_expiration() {
     let mut world = World::new();
     let token = running(&mut world);
     world
         .settle("a", token, SettleAction::Release)
         .expect("released");
     let view = world.get("a").expect("it exists");
-    assert_eq!((view.attempts, view.abandonments), (0, 0));
+    assert_eq!((view.attempts, view.lease_expirations), (0, 0));
 }
 
 #[test]
@@ -196,16 +177,13 @@ fn an_extend_counts_from_now_and_only_for_the_holder() {
     );
     world.lease_time_ms += 59_999;
     world.tick();
-    assert_eq!(
-        world.get("a").map(|view| view.state),
-        Some(TaskState::Running)
-    );
+    assert_eq!(world.state_of("a"), Some(TaskState::Running));
     world.check();
 }
 
 #[test]
 fn a_task_shows_its_worker_after_a_late_extend() {
-    let mut world = World::at_level(crate::model::Level::LATEST, Limits::default());
+    let mut world = World::new();
     world.create_one(task("a")).unwrap();
     let token = world.claim(claim_of(&["q"], "c", 1))[0].token;
     world.pass(30_000);

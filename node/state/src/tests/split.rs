@@ -4,7 +4,7 @@ use super::schedules::{hourly, set, tick};
 use super::takeover::allow;
 use super::*;
 use crate::commands::{Drain, ScheduleChange};
-use crate::model::{Budget, ByResource, Feature, Namespaces, Split};
+use crate::model::{Namespaces, Split};
 use crate::query::{QueueCursor, QueueFilter, QueueScan};
 use crate::testing::golden::Golden;
 use crate::testing::records::{put, write};
@@ -24,10 +24,10 @@ fn split(record: u32, patterns: &[&str], drain_ms: u64) -> Command {
 }
 
 fn create_in(namespace: &str, text: &str) -> Command {
-    Command::Create(LegacyCreate {
+    Command::CreateTasks(CreateTasks {
         namespace: name(namespace),
         queue: name("q"),
-        tasks: vec![task(text)],
+        tasks: vec![creation(text, Default::default())],
     })
 }
 
@@ -51,7 +51,7 @@ fn claim_in(world: &mut World, namespace: &str) -> Option<Settle> {
 
 /// A store that allows takeover, with the tasks `a` and `b` in each of `ns` and `other`.
 fn primary(limits: Limits) -> World {
-    let mut world = World::at_level(Feature::Takeover.level(), limits);
+    let mut world = World::with(limits);
     world.one(allow("u"));
     for namespace in ["ns", "other"] {
         world.apply(vec![create_in(namespace, "a"), create_in(namespace, "b")]);
@@ -130,12 +130,7 @@ fn a_moved_schedule_ticks_only_in_the_new_store() {
 
 #[test]
 fn the_new_store_keeps_only_the_transaction_outcomes_of_its_namespaces() {
-    let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
-    let (bytes, member_id) = (1 << 20, 1);
-    world.one(Command::SetBudgets(ByResource::from_fn(|_| Budget {
-        bytes,
-        member_id,
-    })));
+    let mut world = World::new();
     for namespace in ["ns", "other"] {
         let mut write = write(namespace, Vec::new(), vec![put("k", "v")]);
         write.namespace = name(namespace);

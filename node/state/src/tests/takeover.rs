@@ -4,7 +4,7 @@ use taskstore_proto::v1::{self, TakeoverPhase as Phase};
 
 use super::*;
 use crate::commands::{Deadlines, Drain, ReserveMembers};
-use crate::model::{Encoded, Feature, Namespaces, TakeoverPhase, TakeoverRow};
+use crate::model::{Encoded, Namespaces, TakeoverPhase, TakeoverRow};
 use crate::testing::golden::Golden;
 
 fn destination(url: &str) -> v1::BackupDestination {
@@ -33,7 +33,7 @@ fn phase(world: &World) -> Phase {
 
 /// A store that allows takeover, with the running task `a` and the available task `b`.
 fn primary() -> (World, Token) {
-    let mut world = World::at_level(Feature::Takeover.level(), Limits::default());
+    let mut world = World::new();
     world.one(allow("u"));
     world.create("q", vec![task("a"), task("b")]);
     let token = world.claim(claim_of(&["q"], "first", 1))[0].token;
@@ -105,19 +105,19 @@ fn a_seal_freezes_the_state_but_lets_members_be_replaced() {
     assert_eq!(phase(&world), Phase::Sealed, "after a recovery");
 }
 
+/// The seals of a store that was sealed with this task.
+pub fn seals(mut world: World, id: &str) -> Vec<crate::model::SealRow> {
+    world.create("q", vec![task(id)]);
+    world.apply(vec![allow("u"), drain(0)]);
+    let seals = Vec::from_iter(reload(&world.state).seals());
+    world.state.reset_takeover();
+    assert_eq!(world.state.seals().count(), 0);
+    seals
+}
+
 #[test]
 fn a_seal_records_a_hash_that_differs_between_states() {
-    let seals = |level, id| {
-        let mut world = World::at_level(level, Limits::default());
-        world.create("q", vec![task(id)]);
-        world.apply(vec![allow("u"), drain(0)]);
-        let seals = Vec::from_iter(reload(&world.state).seals());
-        world.state.reset_takeover();
-        assert_eq!(world.state.seals().count(), 0);
-        seals
-    };
-    assert_eq!(seals(Feature::Takeover.level(), "a"), []);
-    let [a, again, b] = ["a", "a", "b"].map(|id| seals(Feature::SealHashes.level(), id)[0]);
+    let [a, again, b] = ["a", "a", "b"].map(|id| seals(World::new(), id)[0]);
     assert_eq!((a, a.record), (again, 1));
     assert_ne!(a.state_hash, b.state_hash);
 }

@@ -5,7 +5,7 @@ use crate::commands::SettleAction;
 use crate::model::{Rejection, TaskState, Token};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum From {
+pub enum From {
     Absent,
     Scheduled,
     Available,
@@ -16,10 +16,10 @@ enum From {
 }
 
 /// The initial state, the outcome, and the next state.
-type Row = (From, &'static str, &'static str);
+pub type Row = (From, &'static str, &'static str);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Do {
+pub enum Do {
     CreateSame,
     CreateOther,
     Claim,
@@ -37,11 +37,7 @@ enum Do {
 }
 
 /// The task `t` in the given state, and the token of its last lease.
-fn world(from: From, level: u32) -> (World, Token) {
-    let mut world = match level {
-        1 => World::new(),
-        _ => World::at_level_2(Limits::default()),
-    };
+fn prepare(mut world: World, from: From) -> (World, Token) {
     let mut token = Token(0);
     let mut new = task("t");
     if from == From::Scheduled {
@@ -77,8 +73,8 @@ fn short(result: Result<TaskState, Rejection>) -> String {
     }
 }
 
-fn act(from: From, what: Do, level: u32) -> (String, String) {
-    let (mut world, token) = world(from, level);
+fn act(world: World, from: From, what: Do) -> (String, String) {
+    let (mut world, token) = prepare(world, from);
     let mut settle = |action: SettleAction, token: Token| {
         short(world.settle("t", token, action).map(|s| s.state))
     };
@@ -129,16 +125,15 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
     (
         response,
         world
-            .get("t")
-            .map_or("absent".into(), |view| format!("{:?}", view.state)),
+            .state_of("t")
+            .map_or("absent".into(), |state| format!("{state:?}")),
     )
 }
 
-#[test]
-fn every_command_in_every_state_does_what_the_table_says() {
+pub fn table() -> impl Iterator<Item = (Do, Row)> {
     use self::From::*;
     use Do::*;
-    let table: &[(Do, [Row; 7])] = &[
+    let table = [
         (
             CreateSame,
             [
@@ -148,7 +143,7 @@ fn every_command_in_every_state_does_what_the_table_says() {
                 (Running, "existed", "Running"),
                 (Retryable, "existed", "Retryable"),
                 (Completed, "existed", "Completed"),
-                (Discarded, "existed", "Discarded"),
+                (Discarded, "already ended", "Discarded"),
             ],
         ),
         (
@@ -265,7 +260,7 @@ fn every_command_in_every_state_does_what_the_table_says() {
                 (Absent, "", "absent"),
                 (Scheduled, "", "Scheduled"),
                 (Available, "", "Available"),
-                (Running, "", "Available"),
+                (Running, "", "Retryable"),
                 (Retryable, "", "Retryable"),
                 (Completed, "", "Completed"),
                 (Discarded, "", "Discarded"),
@@ -292,58 +287,65 @@ fn every_command_in_every_state_does_what_the_table_says() {
                 (Running, "", "Running"),
                 (Retryable, "", "Available"),
                 (Completed, "", "absent"),
-                (Discarded, "", "absent"),
+                (Discarded, "", "Discarded"),
+            ],
+        ),
+        (
+            Act(Action::Run),
+            [
+                (Absent, "not found", "absent"),
+                (Scheduled, "Available", "Available"),
+                (Available, "Available", "Available"),
+                (Running, "Running", "Running"),
+                (Retryable, "Available", "Available"),
+                (Completed, "wrong state", "Completed"),
+                (Discarded, "Available", "Available"),
+            ],
+        ),
+        (
+            Act(Action::Cancel),
+            [
+                (Absent, "not found", "absent"),
+                (Scheduled, "Cancelled", "Cancelled"),
+                (Available, "Cancelled", "Cancelled"),
+                (Running, "Cancelled", "Cancelled"),
+                (Retryable, "Cancelled", "Cancelled"),
+                (Completed, "wrong state", "Completed"),
+                (Discarded, "Cancelled", "Cancelled"),
+            ],
+        ),
+        (
+            Act(Action::Delete),
+            [
+                (Absent, "not found", "absent"),
+                (Scheduled, "Scheduled", "absent"),
+                (Available, "Available", "absent"),
+                (Running, "Running", "absent"),
+                (Retryable, "Retryable", "absent"),
+                (Completed, "Completed", "absent"),
+                (Discarded, "Discarded", "absent"),
             ],
         ),
     ];
-    // What changes or is added at feature level 2.
-    let at_level_2 = [
-        (CreateSame, (Discarded, "already ended", "Discarded")),
-        (LeaseRunsOut, (Running, "", "Retryable")),
-        (DayPasses, (Discarded, "", "Discarded")),
-        (Act(Action::Run), (Absent, "not found", "absent")),
-        (Act(Action::Run), (Scheduled, "Available", "Available")),
-        (Act(Action::Run), (Available, "Available", "Available")),
-        (Act(Action::Run), (Running, "Running", "Running")),
-        (Act(Action::Run), (Retryable, "Available", "Available")),
-        (Act(Action::Run), (Completed, "wrong state", "Completed")),
-        (Act(Action::Run), (Discarded, "Available", "Available")),
-        (Act(Action::Cancel), (Absent, "not found", "absent")),
-        (Act(Action::Cancel), (Scheduled, "Cancelled", "Cancelled")),
-        (Act(Action::Cancel), (Available, "Cancelled", "Cancelled")),
-        (Act(Action::Cancel), (Running, "Cancelled", "Cancelled")),
-        (Act(Action::Cancel), (Retryable, "Cancelled", "Cancelled")),
-        (Act(Action::Cancel), (Completed, "wrong state", "Completed")),
-        (Act(Action::Cancel), (Discarded, "Discarded", "Discarded")),
-        (Act(Action::Delete), (Absent, "not found", "absent")),
-        (Act(Action::Delete), (Scheduled, "Scheduled", "absent")),
-        (Act(Action::Delete), (Available, "Available", "absent")),
-        (Act(Action::Delete), (Running, "Running", "absent")),
-        (Act(Action::Delete), (Retryable, "Retryable", "absent")),
-        (Act(Action::Delete), (Completed, "Completed", "absent")),
-        (Act(Action::Delete), (Discarded, "Discarded", "absent")),
-    ];
-    let cells = table
-        .iter()
-        .flat_map(|(what, rows)| rows.iter().map(|row| (*what, *row)));
-    let cells: Vec<(Do, Row)> = cells.collect();
-    let differs = |(what, row): &(Do, Row)| {
-        let mut others = at_level_2.iter();
-        others.any(|(other, other_row)| (other, other_row.0) == (what, row.0))
-    };
-    let same = cells.iter().filter(|cell| !differs(cell)).copied();
-    let second: Vec<(Do, Row)> = same.chain(at_level_2).collect();
+    table
+        .into_iter()
+        .flat_map(|(what, rows)| rows.map(|row| (what, row)))
+}
+
+pub fn check(world: impl Fn() -> World, cells: impl Iterator<Item = (Do, Row)>) {
     let mut wrong = Vec::new();
-    for (level, cells) in [(1, cells), (2, second)] {
-        for (what, (from, response, then)) in cells {
-            let got = act(from, what, level);
-            if (got.0.as_str(), got.1.as_str()) != (response, then) {
-                let expected = (response, then);
-                wrong.push(format!(
-                    "{what:?} from {from:?} at level {level}: {got:?}, the table says {expected:?}"
-                ));
-            }
+    for (what, (from, response, then)) in cells {
+        let (got, expected) = (act(world(), from, what), (response, then));
+        if (got.0.as_str(), got.1.as_str()) != expected {
+            wrong.push(format!(
+                "{what:?} from {from:?}: {got:?}, the table says {expected:?}"
+            ));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn every_command_in_every_state_does_what_the_table_says() {
+    check(World::new, table());
 }

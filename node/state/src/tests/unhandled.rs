@@ -3,18 +3,17 @@
 use taskstore_proto::v1::{self, TaskState};
 
 use super::*;
-use crate::model::Level;
 
 const UNHANDLED: SettleAction = SettleAction::Unhandled { delay_ms: 2_000 };
 const SNOOZE: SettleAction = SettleAction::ReleaseLater { delay_ms: 2_000 };
 
-fn world_with(start_by_ms: u64) -> World {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+fn world_with(expires_ms: u64) -> World {
+    let mut world = World::new();
     let task = creation(
         "a",
         v1::NewTask {
             group: "g".into(),
-            start_by_ms,
+            expires_ms,
             ..Default::default()
         },
     );
@@ -50,11 +49,11 @@ fn the_task_expires_unless_a_handler_has_started() {
 fn no_rate_limit_is_spent() {
     for (action, claimable) in [(UNHANDLED, 1), (SNOOZE, 0)] {
         let mut world = world_with(0);
-        let settings = v1::QueueRules {
-            starts_max: 1,
-            starts_per_ms: 60_000,
-            group_starts_max: 1,
-            group_starts_per_ms: 60_000,
+        let settings = v1::QueueSettings {
+            rate_limit: 1,
+            rate_period_ms: 60_000,
+            group_rate_limit: 1,
+            group_rate_period_ms: 60_000,
             ..Default::default()
         };
         world.one(Command::ConfigureQueue(configure_of("q", settings)));

@@ -3,23 +3,15 @@
 use super::*;
 use crate::model::{Rejection, TaskState};
 
-fn world() -> World {
-    World::at_level_2(Limits::default())
-}
-
-fn state(world: &World, text: &str) -> Option<TaskState> {
-    world.get(text).map(|view| view.state)
-}
-
 #[test]
 fn a_create_is_deduplicated_while_a_task_with_its_key_waits() {
-    let mut world = world();
+    let mut world = World::new();
     let first = world.create_unique("a", unique_key("k")).expect("created");
     let second = world
         .create_unique("b", unique_key("k"))
         .expect("there is one");
     assert_eq!((second.id, second.existed), (first.id, true));
-    assert_eq!(state(&world, "b"), None);
+    assert_eq!(world.state_of("b"), None);
     let other = world
         .create_unique("other", unique_key("l"))
         .expect("created");
@@ -38,7 +30,7 @@ fn a_create_is_deduplicated_while_a_task_with_its_key_waits() {
 
 #[test]
 fn replace_cancels_the_waiting_task() {
-    let mut world = world();
+    let mut world = World::new();
     let replace = || UniqueKey {
         replace: true,
         ..unique_key("k")
@@ -48,12 +40,12 @@ fn replace_cancels_the_waiting_task() {
         assert!(!created.existed);
         world.check();
     }
-    assert_eq!(state(&world, "a"), Some(TaskState::Cancelled));
+    assert_eq!(world.state_of("a"), Some(TaskState::Cancelled));
     assert_eq!(world.payloads.len(), 1);
     let late = world.create_unique("a", replace()).expect("a late retry");
     assert!(late.existed && late.id == id("a"));
     assert_eq!(
-        state(&world, "c"),
+        world.state_of("c"),
         Some(TaskState::Available),
         "changes nothing"
     );
@@ -66,7 +58,7 @@ fn replace_cancels_the_waiting_task() {
 
 #[test]
 fn retries_of_tasks_with_the_same_key_do_not_block_each_other() {
-    let mut world = world();
+    let mut world = World::new();
     world.create_unique("a", unique_key("k")).expect("created");
     let first = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     world.create_unique("b", unique_key("k")).expect("created");
@@ -82,7 +74,7 @@ fn retries_of_tasks_with_the_same_key_do_not_block_each_other() {
 
 #[test]
 fn a_key_is_freed_when_its_task_finishes_and_retaken_on_retry() {
-    let mut world = world();
+    let mut world = World::new();
     world.create_unique("a", unique_key("k")).expect("created");
     world.act("a", Action::Cancel).expect("cancelled");
     let next = world.create_unique("b", unique_key("k")).expect("created");

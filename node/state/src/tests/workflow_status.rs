@@ -3,12 +3,11 @@
 use taskstore_proto::v1::{self, WorkflowStatus::*};
 
 use super::*;
-use crate::model::Level;
 use crate::query::{ListWorkflows, WorkflowQuery};
 
 /// `charge`, and then `last` with these options.
 fn workflow(last: v1::NewTask) -> World {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     let charge = v1::NewTask {
         parent: "last".into(),
         needs_success: true,

@@ -10,11 +10,12 @@ impl Bounded for v1::NewTask {
         at.text("content_type", &self.content_type, NEW_TASK_CONTENT_TYPE_BYTES_MAX)?;
         at.at_most("priority", self.priority, NEW_TASK_PRIORITY_MAX)?;
         at.within("lease_ms", self.lease_ms, 100, NEW_TASK_LEASE_MS_MAX)?;
-        at.at_most("attempts_max", self.attempts_max, NEW_TASK_ATTEMPTS_MAX)?;
+        at.at_most("max_attempts", self.max_attempts, NEW_TASK_ATTEMPTS_MAX)?;
         at.text("unique_key", &self.unique_key, NEW_TASK_UNIQUE_KEY_BYTES_MAX)?;
         at.text("group", &self.group, NEW_TASK_GROUP_BYTES_MAX)?;
         at.at_most_items("labels", self.labels.len(), NEW_TASK_LABELS_MAX)?;
         for text in &self.labels { at.text("labels", text, NEW_TASK_LABELS_BYTES_MAX)?; }
+        at.at_most("delay_ms", self.delay_ms, NEW_TASK_DELAY_MS_MAX)?;
         Ok(())
     }
 }
@@ -37,8 +38,8 @@ impl Bounded for v1::CreateBatchRequest {
 impl Bounded for v1::ClaimRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.items("queues", self.queues.len(), CLAIM_QUEUES_MAX)?;
-        at.at_most("tasks_max", self.tasks_max, CLAIM_TASKS_MAX)?;
-        at.at_most("bytes_max", self.bytes_max, CLAIM_BYTES_MAX)?;
+        at.at_most("max_tasks", self.max_tasks, CLAIM_TASKS_MAX)?;
+        at.at_most("max_bytes", self.max_bytes, CLAIM_BYTES_MAX)?;
         at.at_most("wait_ms", self.wait_ms, CLAIM_WAIT_MS_MAX)?;
         at.within("lease_ms", self.lease_ms, 100, CLAIM_LEASE_MS_MAX)?;
         at.text("claim_id", &self.claim_id, CLAIM_CLAIM_ID_BYTES_MAX)?;
@@ -121,12 +122,21 @@ impl Bounded for v1::DeleteRequest {
 
 impl Bounded for v1::Filter {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.text("kind", &self.kind, FILTER_KIND_BYTES_MAX)?;
+        at.not_empty("kind", self.kind.as_ref())?;
+        at.text("kind", self.kind(), FILTER_KIND_BYTES_MAX)?;
+        at.not_empty("finished_from_ms", self.finished_from_ms.as_ref())?;
+        at.not_empty("finished_before_ms", self.finished_before_ms.as_ref())?;
         at.at_most_items("labels", self.labels.len(), FILTER_LABELS_MAX)?;
         for text in &self.labels { at.text("labels", text, FILTER_LABELS_BYTES_MAX)?; }
-        at.text("group", &self.group, FILTER_GROUP_BYTES_MAX)?;
-        at.fits("error", self.error.len(), FILTER_ERROR_BYTES_MAX)?;
-        at.fits("payload_contains", self.payload_contains.len(), FILTER_PAYLOAD_CONTAINS_BYTES_MAX)?;
+        at.not_empty("group", self.group.as_ref())?;
+        at.text("group", self.group(), FILTER_GROUP_BYTES_MAX)?;
+        at.not_empty("error", self.error.as_ref())?;
+        at.fits("error", self.error().len(), FILTER_ERROR_BYTES_MAX)?;
+        at.not_empty("fingerprint", self.fingerprint.as_ref())?;
+        at.not_empty("since_ms", self.since_ms.as_ref())?;
+        at.not_empty("before_ms", self.before_ms.as_ref())?;
+        at.not_empty("payload_contains", self.payload_contains.as_ref())?;
+        at.fits("payload_contains", self.payload_contains().len(), FILTER_PAYLOAD_CONTAINS_BYTES_MAX)?;
         Ok(())
     }
 }
@@ -164,10 +174,17 @@ impl Bounded for v1::ListRequest {
         at.at_most("page_size", self.page_size, LIST_PAGE_SIZE_MAX)?;
         at.at_most_items("labels", self.labels.len(), LIST_LABELS_MAX)?;
         for text in &self.labels { at.text("labels", text, LIST_LABELS_BYTES_MAX)?; }
-        at.text("kind", &self.kind, LIST_KIND_BYTES_MAX)?;
-        at.text("group", &self.group, LIST_GROUP_BYTES_MAX)?;
-        at.fits("error", self.error.len(), LIST_ERROR_BYTES_MAX)?;
-        at.fits("payload_contains", self.payload_contains.len(), LIST_PAYLOAD_CONTAINS_BYTES_MAX)?;
+        at.not_empty("kind", self.kind.as_ref())?;
+        at.text("kind", self.kind(), LIST_KIND_BYTES_MAX)?;
+        at.not_empty("group", self.group.as_ref())?;
+        at.text("group", self.group(), LIST_GROUP_BYTES_MAX)?;
+        at.not_empty("error", self.error.as_ref())?;
+        at.fits("error", self.error().len(), LIST_ERROR_BYTES_MAX)?;
+        at.not_empty("fingerprint", self.fingerprint.as_ref())?;
+        at.not_empty("since_ms", self.since_ms.as_ref())?;
+        at.not_empty("before_ms", self.before_ms.as_ref())?;
+        at.not_empty("payload_contains", self.payload_contains.as_ref())?;
+        at.fits("payload_contains", self.payload_contains().len(), LIST_PAYLOAD_CONTAINS_BYTES_MAX)?;
         Ok(())
     }
 }
@@ -294,7 +311,8 @@ impl Bounded for v1::GetRecordRequest {
 impl Bounded for v1::PutRecordRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.fits("value", self.value.len(), PUT_RECORD_VALUE_BYTES_MAX)?;
-        at.at_most("ttl_ms", self.ttl_ms, PUT_RECORD_TTL_MS_MAX)?;
+        at.not_empty("ttl_ms", self.ttl_ms.as_ref())?;
+        at.at_most("ttl_ms", self.ttl_ms(), PUT_RECORD_TTL_MS_MAX)?;
         at.text("request_id", &self.request_id, PUT_RECORD_REQUEST_ID_BYTES_MAX)?;
         Ok(())
     }
@@ -331,25 +349,25 @@ impl Bounded for v1::WriteBatchRequest {
     }
 }
 
-impl Bounded for v1::QueueRules {
+impl Bounded for v1::QueueSettings {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.at_most("attempts_max", self.attempts_max, QUEUE_RULES_ATTEMPTS_MAX)?;
-        at.at_most("crashes_max", self.crashes_max, QUEUE_RULES_CRASHES_MAX)?;
-        at.at_most("retry_ms_first", self.retry_ms_first, QUEUE_RULES_RETRY_MS_FIRST_MAX)?;
-        at.at_most("retry_ms_max", self.retry_ms_max, QUEUE_RULES_RETRY_MS_MAX)?;
-        at.at_most("starts_max", self.starts_max, QUEUE_RULES_STARTS_MAX)?;
-        at.at_most("starts_per_ms", self.starts_per_ms, QUEUE_RULES_STARTS_PER_MS_MAX)?;
-        at.at_most("keep_ms", self.keep_ms, QUEUE_RULES_KEEP_MS_MAX)?;
-        at.at_most("keep_tasks", self.keep_tasks, QUEUE_RULES_KEEP_TASKS_MAX)?;
-        at.at_most("group_starts_max", self.group_starts_max, QUEUE_RULES_GROUP_STARTS_MAX)?;
-        at.at_most("group_starts_per_ms", self.group_starts_per_ms, QUEUE_RULES_GROUP_STARTS_PER_MS_MAX)?;
+        at.at_most("max_attempts", self.max_attempts, QUEUE_SETTINGS_ATTEMPTS_MAX)?;
+        at.at_most("max_lease_expirations", self.max_lease_expirations, QUEUE_SETTINGS_LEASE_EXPIRATIONS_MAX)?;
+        at.at_most("backoff_initial_ms", self.backoff_initial_ms, QUEUE_SETTINGS_BACKOFF_INITIAL_MS_MAX)?;
+        at.at_most("backoff_max_ms", self.backoff_max_ms, QUEUE_SETTINGS_BACKOFF_MS_MAX)?;
+        at.at_most("rate_limit", self.rate_limit, QUEUE_SETTINGS_RATE_LIMIT_MAX)?;
+        at.at_most("rate_period_ms", self.rate_period_ms, QUEUE_SETTINGS_RATE_PERIOD_MS_MAX)?;
+        at.at_most("retention_ms", self.retention_ms, QUEUE_SETTINGS_RETENTION_MS_MAX)?;
+        at.at_most("retention_count", self.retention_count, QUEUE_SETTINGS_RETENTION_COUNT_MAX)?;
+        at.at_most("group_rate_limit", self.group_rate_limit, QUEUE_SETTINGS_GROUP_RATE_LIMIT_MAX)?;
+        at.at_most("group_rate_period_ms", self.group_rate_period_ms, QUEUE_SETTINGS_GROUP_RATE_PERIOD_MS_MAX)?;
         Ok(())
     }
 }
 
 impl Bounded for v1::Queue {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        if let Some(inner) = &self.rules { inner.check(at)?; }
+        if let Some(inner) = &self.settings { inner.check(at)?; }
         Ok(())
     }
 }
@@ -362,7 +380,15 @@ impl Bounded for v1::GetQueueRequest {
 
 impl Bounded for v1::SetQueueRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        if let Some(inner) = &self.rules { inner.check(at)?; }
+        if let Some(inner) = &self.settings { inner.check(at)?; }
+        Ok(())
+    }
+}
+
+impl Bounded for v1::UpdateQueueRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        if let Some(inner) = &self.settings { inner.check(at)?; }
+        at.at_most_items("reset", self.reset.len(), UPDATE_QUEUE_RESET_MAX)?;
         Ok(())
     }
 }
@@ -385,24 +411,25 @@ impl Bounded for v1::DeleteQueueRequest {
     }
 }
 
-impl Bounded for v1::GroupLimits {
+impl Bounded for v1::GroupSettings {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.at_most("starts_max", self.starts_max, GROUP_LIMITS_STARTS_MAX)?;
-        at.at_most("starts_per_ms", self.starts_per_ms, GROUP_LIMITS_STARTS_PER_MS_MAX)?;
+        at.at_most("rate_limit", self.rate_limit, GROUP_SETTINGS_RATE_LIMIT_MAX)?;
+        at.at_most("rate_period_ms", self.rate_period_ms, GROUP_SETTINGS_RATE_PERIOD_MS_MAX)?;
         Ok(())
     }
 }
 
 impl Bounded for v1::Group {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        if let Some(inner) = &self.limits { inner.check(at)?; }
+        if let Some(inner) = &self.settings { inner.check(at)?; }
         Ok(())
     }
 }
 
 impl Bounded for v1::ListGroupsRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.text("group", &self.group, LIST_GROUPS_GROUP_BYTES_MAX)?;
+        at.not_empty("group", self.group.as_ref())?;
+        at.text("group", self.group(), LIST_GROUPS_GROUP_BYTES_MAX)?;
         at.at_most("page_size", self.page_size, LIST_GROUPS_PAGE_SIZE_MAX)?;
         Ok(())
     }
@@ -418,7 +445,16 @@ impl Bounded for v1::ListGroupsResponse {
 impl Bounded for v1::SetGroupRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.text("group", &self.group, SET_GROUP_GROUP_BYTES_MAX)?;
-        if let Some(inner) = &self.limits { inner.check(at)?; }
+        if let Some(inner) = &self.settings { inner.check(at)?; }
+        Ok(())
+    }
+}
+
+impl Bounded for v1::UpdateGroupRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.text("group", &self.group, UPDATE_GROUP_GROUP_BYTES_MAX)?;
+        if let Some(inner) = &self.settings { inner.check(at)?; }
+        at.at_most_items("reset", self.reset.len(), UPDATE_GROUP_RESET_MAX)?;
         Ok(())
     }
 }
@@ -465,6 +501,18 @@ impl Bounded for v1::GetScheduleRequest {
 }
 
 impl Bounded for v1::SetScheduleRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        Ok(())
+    }
+}
+
+impl Bounded for v1::PauseScheduleRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        Ok(())
+    }
+}
+
+impl Bounded for v1::ResumeScheduleRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         Ok(())
     }

@@ -143,8 +143,6 @@ pub struct LogHooks {
     pub purged: Option<PurgedHook>,
     pub wrote: Option<WroteHook>,
     pub fatal: FatalHook,
-    /// Whether every version that may open this log accepts segments that were not zeroed for their reuse.
-    pub allows_stale_sectors: Box<dyn Fn() -> bool + Send>,
 }
 
 impl LogHooks {
@@ -154,7 +152,6 @@ impl LogHooks {
             purged: None,
             wrote: None,
             fatal,
-            allows_stale_sectors: Box::new(|| false),
         }
     }
 }

@@ -21,15 +21,12 @@ use super::{Geometry, LogError, bail_damage};
 use crate::files::{
     WritableFile, create_directory, free_bytes, if_exists, paths_in, sync_directory,
 };
-use crate::pacing::pace;
 use crate::step::{FileOp, Step, run_step};
 use crate::watchdog::{Call, Watchdog};
 
 /// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
 /// its whole folio: 1 MiB cost 25% more CPU time.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
-/// Limit on unsynced zeros while frames are being written. With 64 MiB, a frame waited up to 130 ms.
-const ZEROS_WAITING_BYTES: u64 = 1 << 20;
 /// Size of the mark file: two blocks with one sector each, written alternately.
 const MARK_BYTES: u64 = 8192;
 
@@ -283,21 +280,6 @@ impl<D: Disk> Segments<D> {
 
     pub fn read(&self, generation: u32, sector: usize, into: &mut [u8]) -> Result<(), LogError> {
         read_at(self.file(generation), into, (sector * SECTOR_BYTES) as u64)
-    }
-
-    /// Prepares a segment for its generation by filling it with zeros, and syncs it.
-    pub fn zero(&self, generation: u32) -> io::Result<()> {
-        let file = self.file(generation);
-        let sync = || self.sync_file(Step::NextSegmentSync, file);
-        let write = |zeros: &[u8], at: u64| {
-            if at > 0 && at.is_multiple_of(ZEROS_WAITING_BYTES) {
-                sync()?;
-            }
-            pace(zeros.len());
-            self.write_at(Step::NextSegmentZero, file, zeros, at)
-        };
-        zero_file(write, self.geometry().segment_bytes)?;
-        sync()
     }
 
     /// The volume's watchdog, or one of its own for a log outside a member's volume.

@@ -8,7 +8,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::thread::{self, JoinHandle};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -51,10 +50,6 @@ pub struct Writer<D> {
     hooks: LogHooks,
     last: watch::Sender<Option<LogId>>,
     used_percent: watch::Sender<u64>,
-    /// The thread that zeroes the segment after the current one, once it was started.
-    preparing: Option<JoinHandle<io::Result<()>>>,
-    /// Read from the hook at each new segment.
-    allows_stale_sectors: bool,
     frame_sectors_mean: f32,
     /// Where the zeros end that were written ahead in the current segment.
     zeroed_sectors: usize,
@@ -99,11 +94,9 @@ impl<D: Disk> Writer<D> {
             head,
             range,
             vote,
-            allows_stale_sectors: (hooks.allows_stale_sectors)(),
             hooks,
             last,
             used_percent,
-            preparing: None,
             frame_sectors_mean: 0.0,
             zeroed_sectors: 0,
             buffer: FrameBuffer::default(),
@@ -132,11 +125,6 @@ impl<D: Disk> Writer<D> {
                 break;
             }
         }
-        if let Some(thread) = self.preparing {
-            // The files must stay open until the other thread has stopped writing. Its result no longer
-            // matters.
-            drop(thread.join());
-        }
     }
 
     fn write(&mut self, batch: &mut Batch) -> Result<(), Failure> {
@@ -149,11 +137,8 @@ impl<D: Disk> Writer<D> {
                 .erase(&self.segments)
                 .map_err(|e| ("log erasure", e))?;
         }
-        if self.head.sector + sectors > self.segments.geometry().sectors() {
-            self.roll()?;
-        } else if batch.ends_segment && self.can_spare_segment() {
-            // A quiet store may have raised its level long ago, and `roll` would zero a whole segment for the old one.
-            self.allows_stale_sectors = (self.hooks.allows_stale_sectors)();
+        let is_full = self.head.sector + sectors > self.segments.geometry().sectors();
+        if is_full || batch.ends_segment && self.can_spare_segment() {
             self.roll()?;
         }
         // The last free segment is kept for frames without entries, so that a full log can still record
@@ -235,7 +220,6 @@ impl<D: Disk> Writer<D> {
         let used = used_percent(&self.head, self.segments.geometry());
         self.used_percent
             .send_if_modified(|before| std::mem::replace(before, used) != used);
-        self.prepare_early();
         // On a slow disk, a mark would otherwise follow every frame and double its latency.
         let mark_every = self.mark_every * if took < SLOW_SYNC { 1 } else { 10 };
         if (is_carried && self.shared.is_idle()) || self.marked.elapsed() >= mark_every {
@@ -247,7 +231,7 @@ impl<D: Disk> Writer<D> {
 
     /// The kernel would have to read an old page before it could overwrite a part of it.
     fn sectors_to_write(&self, frame_sectors: usize) -> usize {
-        if !self.allows_stale_sectors || self.is_first_use(self.head.generation) {
+        if self.is_first_use(self.head.generation) {
             return frame_sectors;
         }
         let end = (self.head.sector + frame_sectors).next_multiple_of(PAGE_SECTORS);
@@ -262,10 +246,8 @@ impl<D: Disk> Writer<D> {
     /// write more than they save if frames are large. `format` has filled the first segment.
     fn zero_ahead(&mut self, frame_sectors: usize) -> io::Result<()> {
         let (generation, end) = (self.head.generation, self.head.sector + frame_sectors);
-        let is_reserved = self.allows_stale_sectors
-            && generation > 1
-            && self.is_first_use(generation)
-            && end > self.zeroed_sectors;
+        let is_reserved =
+            generation > 1 && self.is_first_use(generation) && end > self.zeroed_sectors;
         if !is_reserved || self.frame_sectors_mean.max(frame_sectors as f32) >= METADATA_SECTORS {
             return Ok(());
         }
@@ -298,32 +280,10 @@ impl<D: Disk> Writer<D> {
         if self.free_segments() == 0 {
             return Err(full());
         }
-        let panicked = || io::Error::other("the thread that prepares segments panicked");
-        let next = self.head.generation + 1;
-        let prepared = match self.preparing.take() {
-            None if !self.allows_stale_sectors => self.segments.zero(next),
-            None => Ok(()),
-            Some(thread) => thread.join().unwrap_or_else(|_| Err(panicked())),
-        };
-        prepared.map_err(|e| ("log segment", e))?;
-        self.allows_stale_sectors = (self.hooks.allows_stale_sectors)();
-        self.head.generation = next;
+        self.head.generation += 1;
         self.head.sector = 0;
         self.zeroed_sectors = 0;
         self.shared.enter_segment(self.head.generation);
         Ok(())
-    }
-
-    /// Where earlier versions require it, zeroes the next segment on another thread, once a quarter of this one is used.
-    fn prepare_early(&mut self) {
-        let quarter = self.segments.geometry().sectors() / 4;
-        let is_due = self.head.sector >= quarter && !self.allows_stale_sectors;
-        if self.preparing.is_some() || !is_due || self.free_segments() == 0 {
-            return;
-        }
-        let (segments, generation) = (self.segments.clone(), self.head.generation + 1);
-        let thread = thread::spawn("log-prepare", move || segments.zero(generation));
-        // If no thread can be started, `roll` zeroes the segment.
-        self.preparing = thread.ok();
     }
 }

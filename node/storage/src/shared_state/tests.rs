@@ -115,7 +115,7 @@ impl Member {
     /// Completes this many available tasks, the oldest first.
     async fn finish(&mut self, count: u32) {
         let claim = Claim {
-            bytes_max: u64::MAX,
+            max_bytes: u64::MAX,
             ..claim_of(&["q"], &format!("c{}", self.index), count)
         };
         self.apply(vec![Command::Claim(claim)]).await;

@@ -13,7 +13,9 @@ use state::commands::{Action, Command};
 use state::legacy::LegacyCreate;
 use state::model::{Limits, NewTask, PayloadFacts, TaskState, UniqueKey};
 use state::testing::records::{acquire, add, delete, put, put_for, write};
-use state::testing::{START_MS, World, claim_of, complete, discard, fail, name, task};
+use state::testing::{
+    START_MS, World, claim_of, complete, create_of, creation, discard, fail, name, task,
+};
 
 fn identity() -> Lineage {
     Lineage {
@@ -22,9 +24,10 @@ fn identity() -> Lineage {
     }
 }
 
-/// Returns a world with tasks in every state and more than one block of records.
+/// Returns a world with tasks in every state and more than one block of records. At its feature level, a snapshot is
+/// one file that includes the payloads.
 fn world() -> World {
-    with_tasks(World::new())
+    with_tasks(World::before_first_entry(Limits::default()))
 }
 
 /// Limits that compact tombstones early.
@@ -37,7 +40,7 @@ fn one_mark() -> Limits {
 
 /// Returns a world with each kind of row.
 fn world_of_records() -> World {
-    let mut world = World::of_records_with(one_mark());
+    let mut world = World::at_level(2, one_mark());
     world.done(vec![put("a", &"1".repeat(200 << 10)), put("b", "2")]);
     world.done(vec![put_for("c", "3", 60_000), acquire("lock", "me", true)]);
     world.done(vec![delete("a")]);
@@ -47,13 +50,10 @@ fn world_of_records() -> World {
 
 fn with_tasks(mut world: World) -> World {
     world.create("q", (0..40).map(|n| task(&format!("t{n}"))).collect());
-    world.create(
-        "p",
-        vec![NewTask {
-            payload: Bytes::from(vec![7; 300 << 10]),
-            ..task("large")
-        }],
-    );
+    // The golden id depends on this task's hash, which is not that of its payload.
+    let mut large = creation("large", Default::default());
+    large.task.payload = Bytes::from(vec![7; 300 << 10]);
+    world.create_all(create_of("p", vec![large]));
     world.create(
         "p",
         vec![NewTask {
@@ -65,7 +65,7 @@ fn with_tasks(mut world: World) -> World {
     let settles = [complete(), complete(), fail(), discard()];
     for (claimed, action) in claimed.iter().zip(settles) {
         world
-            .settle(&claimed.task.id.to_string(), claimed.token, action)
+            .settle(&claimed.task.id, claimed.token, action)
             .expect("settled");
     }
     world
@@ -157,7 +157,7 @@ fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
 #[test]
 fn a_discarded_task_and_a_key_are_in_a_snapshot() {
     let (_dir, snapshots) = directory();
-    let mut before = World::at_level_2(Limits::default());
+    let mut before = World::at_level(2, Limits::default());
     let unique = || UniqueKey {
         key: "k".into(),
         running: false,
@@ -220,7 +220,7 @@ fn the_format_keeps_its_golden_id() {
 #[test]
 fn every_bit_flip_truncation_and_extra_byte_is_detected() {
     let (dir, snapshots) = directory();
-    let mut small = World::new();
+    let mut small = World::before_first_entry(Limits::default());
     small.create("q", vec![task("a"), task("b")]);
     let handle = cut(&snapshots, &small);
     let good = handle.read_at(0, usize::MAX).expect("read");
@@ -615,13 +615,10 @@ fn a_copy_for_a_snapshot_does_not_change_with_the_state() {
     let running = world.claim(claim_of(&["q"], "x", 20));
     for claimed in running {
         world
-            .settle(&claimed.task.id.to_string(), claimed.token, complete())
+            .settle(&claimed.task.id, claimed.token, complete())
             .expect("settled");
     }
     assert_eq!(copy.tables.rehash(), hash);
     assert_ne!(world.state.hash(), hash);
-    assert_eq!(
-        world.get("t20").map(|view| view.state),
-        Some(TaskState::Completed)
-    );
+    assert_eq!(world.state_of("t20"), Some(TaskState::Completed));
 }

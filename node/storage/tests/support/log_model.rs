@@ -135,12 +135,9 @@ impl Driver {
         let recovered = recover(directory, GEOMETRY, SALT, disk.clone()).unwrap();
         let fatal = Arc::new(Mutex::new(Vec::new()));
         let reporter = fatal.clone();
-        let mut hooks = LogHooks::only_fatal(Arc::new(move |what, error| {
+        let hooks = LogHooks::only_fatal(Arc::new(move |what, error| {
             reporter.lock().unwrap().push(format!("{what}: {error}"));
         }));
-        // Every fourth segment is zeroed, as all are below feature level 7.
-        let segments = std::cell::Cell::new(0);
-        hooks.allows_stale_sectors = Box::new(move || segments.replace(segments.get() + 1) % 4 < 3);
         let log = LogStore::start(recovered, options, hooks).unwrap();
         Driver {
             log,

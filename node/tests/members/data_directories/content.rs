@@ -100,9 +100,9 @@ async fn write_workflow(cluster: &Cluster) {
     let settings = v1::SetQueueRequest {
         namespace: "shop".into(),
         queue: "steps".into(),
-        rules: Some(v1::QueueRules {
-            group_starts_max: 5,
-            group_starts_per_ms: 3_600_000,
+        settings: Some(v1::QueueSettings {
+            group_rate_limit: 5,
+            group_rate_period_ms: 3_600_000,
             keep_payloads: true,
             ..Default::default()
         }),
@@ -130,8 +130,8 @@ async fn write_workflow(cluster: &Cluster) {
     assert_eq!(client.claim(claim).await.unwrap().tasks.len(), 1);
 }
 
-pub async fn check(cluster: &Cluster, level: Level) {
-    let client = cluster.client(&[0]);
+pub async fn check(cluster: &Cluster, index: usize, level: Level) {
+    let client = cluster.client(&[index]);
     for (id, queue, payload) in tasks().filter(|(_, queue, _)| *queue != "completed") {
         let task = client.get(get(&id)).await.unwrap();
         assert!(task.queue == queue && task.payload == payload, "{task:?}");
@@ -173,8 +173,8 @@ pub async fn check(cluster: &Cluster, level: Level) {
         assert_eq!(workflow.status(), v1::WorkflowStatus::Running);
     }
     if level.has(Feature::FanOut) {
-        fan_out::check(cluster, "in-snapshot").await;
-        fan_out::check(cluster, "in-log").await;
+        fan_out::check(&client, "in-snapshot").await;
+        fan_out::check(&client, "in-log").await;
     }
     if level.has(Feature::Records) {
         let record = Records::new(client, "shop")
@@ -186,7 +186,9 @@ pub async fn check(cluster: &Cluster, level: Level) {
     if level.has(Feature::Budgets) {
         let has_quota = |it: &v1::CapacityStatus| it.quota_patterns == 1;
         cluster
-            .until(0, |status| status.capacity.as_ref().is_some_and(has_quota))
+            .until(index, |status| {
+                status.capacity.as_ref().is_some_and(has_quota)
+            })
             .await;
     }
 }

@@ -1,13 +1,13 @@
 //! The content from feature level 9 on: a fan-out whose first step found no handler, in a paused group with limits.
 
-use taskstore_api::v1;
+use taskstore_api::{TaskStoreClient, v1};
 
 use crate::support::{Cluster, claim, get, lease_of};
 
-const LIMITS: v1::GroupLimits = v1::GroupLimits {
-    running_max: 2,
-    starts_max: 5,
-    starts_per_ms: 3_600_000,
+const SETTINGS: v1::GroupSettings = v1::GroupSettings {
+    max_concurrency: 2,
+    rate_limit: 5,
+    rate_period_ms: 3_600_000,
 };
 
 pub async fn write(cluster: &Cluster, queue: &str) {
@@ -49,7 +49,7 @@ pub async fn write(cluster: &Cluster, queue: &str) {
         namespace: "shop".into(),
         queue: queue.into(),
         group: "customer".into(),
-        limits: Some(LIMITS),
+        settings: Some(SETTINGS),
     };
     client.call(limit).await.unwrap();
     let claim = v1::ClaimRequest {
@@ -72,8 +72,7 @@ pub async fn write(cluster: &Cluster, queue: &str) {
     client.call(pause).await.unwrap();
 }
 
-pub async fn check(cluster: &Cluster, queue: &str) {
-    let client = cluster.client(&[0]);
+pub async fn check(client: &TaskStoreClient, queue: &str) {
     let right = client.get(get(&format!("{queue}-right"))).await.unwrap();
     assert_eq!(
         (right.state(), right.cleanup, right.waits_with),
@@ -88,7 +87,7 @@ pub async fn check(cluster: &Cluster, queue: &str) {
     };
     let group = client.call(list).await.unwrap().groups.remove(0);
     assert_eq!(
-        (group.paused, group.limits, group.unfinished),
-        (true, Some(LIMITS), 4)
+        (group.paused, group.settings, group.unfinished),
+        (true, Some(SETTINGS), 4)
     );
 }

@@ -1,8 +1,12 @@
 //! Opens the data directories of released versions. Each archive is the volume of a member that was killed, with tasks
 //! both in its snapshots and in the log after them. An archive never changes.
 
+pub mod archive;
+mod buckets;
 mod content;
 mod fan_out;
+mod replay_rules;
+mod three_volumes;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,32 +18,9 @@ use storage::log::sector::{SECTOR_BYTES, Sector, classify};
 
 use crate::support::{Cluster, TASKSTORE, create, create_in};
 
-fn tar(mode: &str, level: Level, cluster: &Cluster) {
-    let archive = format!("tests/members/data_directories/level-{}.tar.gz", level.0);
-    let mut tar = Command::new("tar");
-    tar.args([
-        mode,
-        "--gzip",
-        "--no-same-owner",
-        "--file",
-        &archive,
-        "--directory",
-    ]);
-    assert!(
-        tar.arg(cluster.data_dir(0))
-            .arg(".")
-            .status()
-            .unwrap()
-            .success()
-    );
-}
-
 /// The member is not running.
 fn unpack(level: Level) -> Cluster {
-    let mut cluster = Cluster::blank(1);
-    cluster.kill(0);
-    tar("--extract", level, &cluster);
-    cluster
+    archive::volume(&format!("level-{}", level.0))
 }
 
 fn payload_files(cluster: &Cluster) -> usize {
@@ -71,8 +52,13 @@ fn has_stale_sectors(cluster: &Cluster) -> bool {
 async fn opens_whole(mut cluster: Cluster, level: Level) {
     cluster.start(0);
     let raft = cluster.until_ready(0).await.raft.unwrap();
-    assert!(level < Level::FIRST_HELD || raft.feature_level == level.0);
-    content::check(&cluster, level).await;
+    let expected = match level {
+        // A new store has this level too.
+        Level::FIRST => Level::LATEST,
+        _ => level.max(Level::FIRST_SERVED),
+    };
+    assert_eq!(raft.feature_level, expected.0);
+    content::check(&cluster, 0, level).await;
 
     cluster
         .raise_feature_level(0, Level::LATEST.0)
@@ -85,7 +71,7 @@ async fn opens_whole(mut cluster: Cluster, level: Level) {
         assert!(payload_files(&cluster) > 0);
         cluster.start(0);
         cluster.until_ready(0).await;
-        content::check(&cluster, level).await;
+        content::check(&cluster, 0, level).await;
     }
 }
 
@@ -135,7 +121,7 @@ async fn a_new_directory_opens_whole() {
     content::write(&cluster, level).await;
     cluster.kill(0);
     if recorded.is_some() {
-        tar("--create", level, &cluster);
+        archive::create(&format!("level-{}", level.0), &cluster.data_dir(0));
         cluster = unpack(level);
     }
     opens_whole(cluster, level).await;
@@ -161,7 +147,7 @@ async fn arm64_members_open_directories_from_x86_64() {
             .await
             .unwrap();
     }
-    content::check(&cluster, Level::LATEST).await;
+    content::check(&cluster, 0, Level::LATEST).await;
 
     let leader = cluster.leader().await;
     cluster.snapshot(leader).await.unwrap();
@@ -173,6 +159,6 @@ async fn arm64_members_open_directories_from_x86_64() {
     for index in 0..3 {
         cluster.until_ready(index).await;
     }
-    content::check(&cluster, Level::LATEST).await;
+    content::check(&cluster, 0, Level::LATEST).await;
     assert!(client.create(last).await.unwrap().existed);
 }

@@ -4,9 +4,9 @@ mod cgroup;
 mod conflicts;
 mod crashing_entry;
 mod limited;
+mod overfull;
 mod promises;
 mod quotas;
-mod upgrade;
 
 use std::fs::{self, File};
 use std::time::Duration;

@@ -35,7 +35,7 @@ pub async fn evicted(cluster: &Cluster, index: usize, what: &str) -> Result<u64>
 async fn accounts_for(cluster: &Cluster, what: &str, missing: impl AsyncFn() -> u64) {
     let agrees = async || {
         let missing = missing().await;
-        for index in 0..3 {
+        for index in 0..cluster.members.len() {
             let counted = evicted(cluster, index, what).await?;
             ensure!(counted == missing, "{counted} counted, {missing} missing");
         }
@@ -212,13 +212,13 @@ pub async fn check(cluster: &Cluster, tenant: &Tenant, bystander: &Tenant) {
     accounts_for(cluster, "tombstones", tombstones).await;
 
     let agree = async || {
-        let rafts = join_all((0..3).map(|index| cluster.raft(index))).await;
+        let rafts = join_all((0..cluster.members.len()).map(|index| cluster.raft(index))).await;
         let states = Vec::from_iter(rafts.iter().map(|it| (it.applied_index, &it.state_hash)));
         ensure!(states.iter().all(|it| *it == states[0]), "{states:?}");
         Ok(())
     };
     cluster.wait("equal state hashes", agree).await.unwrap();
-    for index in 0..3 {
+    for index in 0..cluster.members.len() {
         cluster.until_metric(index, "taskstore_memory_full 0").await;
     }
 }

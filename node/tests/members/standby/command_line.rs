@@ -67,7 +67,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     let (_new, client) = start(dir, &bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
     let two = v1::ClaimRequest {
-        tasks_max: 2,
+        max_tasks: 2,
         ..claim(0)
     };
     let claimed = client.claim(two).await.unwrap().tasks;

@@ -157,13 +157,14 @@ impl Store {
         let (reader, mut writer) = std::io::pipe().unwrap();
         writer.write_all(input.as_bytes()).unwrap();
         drop(writer);
+        Output::of(self.terminal(line).stdin(reader))
+    }
+
+    pub fn terminal(&self, line: &str) -> Command {
         let mut script = Command::new("script");
         script.args(["-qec", &format!("'{TASKSTORE}' {line}"), "/dev/null"]);
-        Output::of(
-            script
-                .env("TASKSTORE_ENDPOINTS", self.address())
-                .stdin(reader),
-        )
+        script.env("TASKSTORE_ENDPOINTS", self.address());
+        script
     }
 
     /// Runs a command that must succeed, and returns its stdout.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use state::model::{Feature, Level};
 
 use super::Cluster;
 
@@ -26,10 +25,7 @@ impl Hashes {
                 let first = self.record(member, recent.index, recent.hash)?;
                 self.recent_matches += usize::from(first != member);
             }
-            // Releases without checkpoints read the index and the hash at different moments.
-            if Level(status.feature_level_max).has(Feature::Checkpoints) {
-                self.record(member, raft.applied_index, raft.state_hash.clone())?;
-            }
+            self.record(member, raft.applied_index, raft.state_hash.clone())?;
             applied.push((raft.applied_index, raft.state_hash));
         }
         Ok(applied.iter().all(|pair| *pair == applied[0]))

@@ -46,7 +46,7 @@ pub fn claim(wait_ms: u64) -> v1::ClaimRequest {
     v1::ClaimRequest {
         namespace: "shop".into(),
         queues: vec!["mail".into()],
-        tasks_max: 1,
+        max_tasks: 1,
         wait_ms,
         ..Default::default()
     }

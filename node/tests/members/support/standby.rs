@@ -138,7 +138,7 @@ impl Cluster {
 
     /// Also makes the first member ship the log.
     pub async fn allow_takeover(&self, destination: v1::BackupDestination) {
-        // A busy machine may cause an election, or delay the feature level of a new store.
+        // A busy machine may cause an election.
         let allow = async || self.set_takeover(Some(destination.clone())).await;
         self.wait("the takeover permission", allow).await.unwrap();
         self.ship(destination).await;

@@ -109,7 +109,7 @@ fn forget_last(draft: &mut Draft<'_>) {
         .spec
         .backup
         .as_ref()
-        .map_or(0, |it| it.keep.count.min(2));
+        .map_or(0, |it| it.keep.max_count().map_or(2, |count| count.min(2)));
     if later.count() >= usize::try_from(needed).unwrap_or(0) {
         draft.record_autoscaling(|it| it.scaled_down = None);
     }

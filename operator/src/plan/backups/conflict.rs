@@ -6,7 +6,7 @@ use crds::destination::Lineage;
 use crds::predecessor::{Predecessor, PredecessorSearch};
 use crds::time::whole_seconds;
 use jiff::{SignedDuration, Timestamp};
-use taskstore_proto::level::Feature;
+use taskstore_proto::level::Level;
 
 use super::scope::{BackupScope, retry};
 use crate::actions::BackupAction;
@@ -21,7 +21,7 @@ const CHECK_INTERVAL: SignedDuration = SignedDuration::from_mins(3);
 pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
     let can_search = draft
         .leader
-        .is_some_and(|it| it.raft.feature_level_max.has(Feature::PredecessorSearch));
+        .is_some_and(|it| it.raft.feature_level_max >= Level::FIRST_SERVED);
     if !can_search || draft.recorded.successor.is_some() {
         return;
     }

@@ -5,7 +5,7 @@
 
 use crds::Reason;
 use crds::split::Ownership;
-use taskstore_proto::level::Feature;
+use taskstore_proto::level::Level;
 
 use super::scope::BackupScope;
 use crate::actions::MemberAction;
@@ -86,11 +86,10 @@ fn allow(draft: &mut Draft<'_>, leader: &Leader<'_>, scope: &BackupScope<'_>) ->
         return yes(Reason::TakeoverAllowed, "a standby may take over");
     }
     let pending = |message: String| no(Reason::TakeoverPending, message);
-    let (level, needed) = (leader.raft.feature_level, Feature::Takeover.level());
-    if level < needed {
+    let level = leader.raft.feature_level;
+    if level < Level::FIRST_HELD {
         return pending(format!(
-            "takeover needs feature level {needed}, and the store stays at {level} until every member \
-             runs a newer image"
+            "feature level {level} has no takeover; upgrade the store"
         ));
     }
     // Any voter may become the leader, which does not serve until it has read the bucket.

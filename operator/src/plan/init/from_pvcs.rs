@@ -104,7 +104,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         };
         let position = report.raft.as_ref().and_then(|raft| raft.position);
         if let Some((store, position)) = report.stamped.as_ref().zip(position) {
-            found.push((store, position.last, *member, *report));
+            found.push((store, position.last, *member));
             continue;
         }
         let what = match report.phase {
@@ -123,21 +123,17 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         draft.wait(Waiting::PvcsOfSeveralStores(ids));
         return true;
     }
-    let furthest = found.into_iter().max_by_key(|(store, last, member, _)| {
-        (store.incarnation, *last, std::cmp::Reverse(*member))
-    });
-    let Some((store, _, source, report)) = furthest else {
+    let furthest = found
+        .into_iter()
+        .max_by_key(|(store, last, member)| (store.incarnation, *last, std::cmp::Reverse(*member)));
+    let Some((store, _, source)) = furthest else {
         return false;
     };
-    if let Some(entry) = draft.cluster.spec.recovery.stop_entry() {
-        if (&entry.cluster_id, entry.incarnation) != (&store.cluster_id, store.incarnation) {
-            draft.wait(Waiting::StopInAnotherStore(entry, store.clone()));
-            return true;
-        }
-        if !report.supports_stop_before {
-            draft.wait(Waiting::StopUnsupported(report.version.clone()));
-            return true;
-        }
+    if let Some(entry) = draft.cluster.spec.recovery.stop_entry()
+        && (&entry.cluster_id, entry.incarnation) != (&store.cluster_id, store.incarnation)
+    {
+        draft.wait(Waiting::StopInAnotherStore(entry, store.clone()));
+        return true;
     }
     let new = draft.next_member(store.incarnation);
     draft.begin(Job::RecoverClaims(ClaimsStep::Rewrite(RecoveryTarget {

@@ -1,32 +1,32 @@
 //! Sends the access rules to the store whenever the spec, the token issuer or its keys change.
 //!
-//! A new store gets its rules before initialization and serves nobody until they apply. Without `spec.access`,
-//! authorization is explicitly disabled only on a store that may have rules.
-//!
-//! In sidecar mode, app containers get their token only with a new pod. The store keeps its previous rules until all
-//! have one.
+//! A new store gets its rules before initialization and serves nobody until they apply. A running store keeps its
+//! previous rules until all pods suit the new ones: app containers in sidecar mode need a token, and members need the
+//! default tokens. Authorization is disabled only once no member depends on it.
 
-use crds::access::{Access, AccessRule, Permission};
-use crds::conditions::get;
-use crds::{ConditionType, MemberId};
+use crds::MemberId;
+use crds::access::DefaultAccess;
+use crds::names::credentials_secret;
 use jiff::SignedDuration;
-use taskstore_proto::level::Feature;
+use taskstore_proto::level::Level;
 
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
 use crate::plan::reports::AccessState;
 use crate::world::{
-    App, AppPods, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
+    App, AppPods, IssuerState, Leader, Pod, PodPhase, SecretState, access_rules, audiences,
+    cluster_name, default_access, digest, level, unknown_keys,
 };
 
 /// Poll interval for a missing Secret, because Secrets are not watched.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(leader) = draft.serving() else {
+    let is_managed = |_: &Leader<'_>| !default_access::is_still_open(draft.cluster);
+    let Some(leader) = draft.serving().filter(is_managed) else {
         return;
     };
-    draft.plan.access_state = match draft.cluster.spec.access.is_some() {
+    draft.plan.access_state = match default_access::has_rules(draft.cluster) {
         true => enforce(draft, &leader),
         false => disable(draft, &leader),
     };
@@ -46,26 +46,28 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     if let Some(next) = observed.issuer.next(unknown_keys(&observed.members)) {
         draft.wake_at(next);
     }
-    let (level, needed) = (leader.raft.feature_level, Feature::Authorization.level());
-    if level < needed {
-        return Some(AccessState::TooEarly { level, needed });
+    let level = leader.raft.feature_level;
+    if level < Level::FIRST_HELD {
+        return Some(AccessState::TooEarly(level));
     }
-    if let Some((feature, fields)) = draft.cluster.spec.access.as_ref().and_then(newest_feature)
-        && !level.has(feature)
-    {
-        let needed = feature.level();
-        return Some(AccessState::NeedsLevel {
-            fields,
-            level,
-            needed,
-        });
-    }
-    let waits_for = without_token(draft, leader);
+    let (audiences, default) = (
+        audiences(draft.cluster),
+        default_access::wanted(draft.cluster),
+    );
+    let lacks_token = |app: &App| {
+        app.audience
+            .as_ref()
+            .is_none_or(|it| !audiences.contains(it))
+    };
+    let waits_for = members_with(draft, leader, |pod| {
+        pod.app.as_ref().is_some_and(lacks_token)
+            || (default == DefaultAccess::Namespace && !pod.access.has_default_tokens)
+    });
     if !waits_for.is_empty() {
         return Some(AccessState::WaitForPods(waits_for));
     }
     let lacks_token = match &observed.app_pods {
-        AppPods::Present(deployment) => deployment.lacks_token(&audiences(draft.cluster)),
+        AppPods::Present(deployment) => deployment.lacks_token(&audiences),
         AppPods::Unreadable(_) => true,
         AppPods::Absent | AppPods::Foreign | AppPods::Forbidden(_) => false,
     };
@@ -81,6 +83,17 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     if let Some(message) = applied.and_then(|applied| applied.rejected.clone()) {
         return Some(AccessState::Rejected(message));
     }
+    draft.plan.progress.default_access = Some(default);
+    if level::access(draft.cluster, observed) != access_rules::of(draft.cluster, observed) {
+        return Some(AccessState::Reduced(level));
+    }
+    if let Some(problem) = &observed.credentials.default_secret
+        && default == DefaultAccess::Namespace
+    {
+        draft.wake_at(draft.now + POLL_INTERVAL);
+        let name = credentials_secret(cluster_name(draft.cluster));
+        return Some(AccessState::DefaultSecret(name, problem.clone()));
+    }
     match &observed.credentials.tokens {
         None | Some((_, SecretState::Valid)) => {}
         Some((name, state)) => {
@@ -94,45 +107,32 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     })
 }
 
-/// Returns the newest feature that the spec uses, and its fields. An older member would silently ignore them.
-fn newest_feature(access: &Access) -> Option<(Feature, &'static str)> {
-    let is_new = |rule: &AccessRule| {
-        rule.may.contains(&Permission::Monitor)
-            || rule.namespaces.iter().any(|it| it.ends_with('*'))
-    };
-    match &access.oidc {
-        Some(oidc) if !oidc.extra_audiences.is_empty() => {
-            Some((Feature::ExtraAudiences, "oidc.extraAudiences"))
-        }
-        None if !access.rules.iter().any(is_new) => None,
-        _ => Some((
-            Feature::ExtendedAccess,
-            "oidc, Monitor and namespace patterns",
-        )),
-    }
-}
-
-/// Returns the members whose app containers have no token with an accepted audience. Pods of removed members are
-/// ignored, because they can stay on a lost node forever.
-fn without_token(draft: &Draft<'_>, leader: &Leader<'_>) -> Vec<MemberId> {
-    let audiences = audiences(draft.cluster);
-    let lacks = |app: &App| {
-        let audience = app.audience.as_ref();
-        audience.is_none_or(|audience| !audiences.contains(audience))
-    };
+/// Returns the members whose pod matches. Pods of removed members are ignored, because they can stay on a lost node
+/// forever.
+fn members_with(
+    draft: &Draft<'_>,
+    leader: &Leader<'_>,
+    matches: impl Fn(&Pod) -> bool,
+) -> Vec<MemberId> {
     let counts =
         |pod: &&Pod| pod.phase != PodPhase::Ended && leader.raft.membership.contains(pod.member);
     let pods = draft.observed.pods.values().filter(counts);
-    let pods = pods.filter(|pod| pod.app.as_ref().is_some_and(lacks));
-    pods.map(|pod| pod.member).collect()
+    pods.filter(|pod| matches(pod))
+        .map(|pod| pod.member)
+        .collect()
 }
 
 fn disable(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
-    let had_rules = get(&draft.recorded.conditions, ConditionType::AccessReady).is_some();
-    // A restored store denies all access if its backup had rules.
-    let may_have_rules = had_rules || draft.plan.progress.restored.is_some();
-    if may_have_rules && leader.raft.feature_level.has(Feature::Authorization) && !is_applied(draft)
-    {
+    let default = default_access::wanted(draft.cluster);
+    let waits_for = members_with(draft, leader, |pod| {
+        pod.access.requires_rules || (default != DefaultAccess::Open && !pod.access.has_clients_ca)
+    });
+    if !waits_for.is_empty() {
+        return Some(AccessState::WaitForPods(waits_for));
+    }
+    // Recorded before the action, so that no new pod requires the rules that it removes.
+    draft.plan.progress.default_access = Some(default);
+    if leader.raft.feature_level >= Level::FIRST_HELD && !is_applied(draft) {
         send(draft, leader.id);
         return None;
     }
@@ -155,7 +155,7 @@ fn is_applied(draft: &Draft<'_>) -> bool {
 
 /// Returns a hash of the rules and the issuer. `None` disables authorization.
 fn wanted(draft: &Draft<'_>) -> Option<String> {
-    let access = draft.cluster.spec.access.as_ref()?;
+    let access = level::access(draft.cluster, draft.observed)?;
     let issuer = draft.observed.issuer.issuer();
     Some(digest(&(access, issuer.map(|it| (&it.url, &it.keys)))))
 }

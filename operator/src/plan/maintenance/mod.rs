@@ -16,3 +16,4 @@ mod pvc_metadata;
 pub mod quotas;
 pub mod resize;
 pub mod retirement;
+pub mod still_open;

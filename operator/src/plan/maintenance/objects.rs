@@ -79,6 +79,8 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
     let both = known.zip(draft.observed.published.as_ref());
     let is_published = both.is_none_or(|(known, found)| known.bundle == *found);
     let is_stale = credentials.is_stale;
+    // The same action writes the Secret with the default tokens.
+    let is_published = is_published && credentials.default_secret.is_none();
     if must_issue(draft, known.map(|known| known.own_expires)) || is_stale || !is_published {
         draft.act(CertificateAction::EnsureAuthority);
     }

@@ -1,7 +1,7 @@
 //! Sends `spec.quotas` to the store whenever it changes, and again to each new incarnation, because a restored store has
 //! the quotas of its source.
 
-use taskstore_proto::level::Feature;
+use taskstore_proto::level::Level;
 
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
@@ -21,15 +21,13 @@ pub fn plan(draft: &mut Draft<'_>) {
 fn apply(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<QuotaState> {
     let (observed, wanted) = (draft.observed, &draft.cluster.spec.quotas);
     let (is_empty, level) = (wanted.is_empty(), leader.raft.feature_level);
-    if !level.has(Feature::Budgets) {
-        let needed = Feature::Budgets.level();
-        return Some(match is_empty {
+    // Quotas need budgets, which a store gets a moment after the feature level.
+    let Some(capacity) = observed.capacity(leader.id) else {
+        return (level < Level::FIRST_SERVED).then_some(match is_empty {
             true => QuotaState::Unset,
-            false => QuotaState::Pending { level, needed },
+            false => QuotaState::Pending(level),
         });
-    }
-    // The store gets its budgets a moment after the feature level.
-    let capacity = observed.capacity(leader.id)?;
+    };
     if is_empty && !capacity.has_quotas {
         return Some(QuotaState::Unset);
     }

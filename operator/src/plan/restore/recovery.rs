@@ -24,7 +24,7 @@ pub fn begin(
         destination: policy.destination.clone(),
         cluster_id: predecessor.to_owned(),
         namespaces: None,
-        // An older operator must not take this for a failover.
+        // `MemberAction::Recover` promotes the member instead.
         promote: Promote::Never,
         drain: "0s".into(),
     };

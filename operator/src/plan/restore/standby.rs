@@ -13,7 +13,7 @@ use crate::plan::loss;
 use crate::plan::reports::{no, yes};
 use crate::plan::waiting::Waiting;
 use crate::world::standby::{Blocker, StandbyReport};
-use crate::world::{Lifecycle, PodProblem, Restore, RestoreProgress};
+use crate::world::{Lifecycle, PodProblem, Restore, RestoreProgress, default_access};
 
 /// Copies the request to status. A promotion is never taken back, even if the TaskStoreRestore is recreated without it.
 pub fn record_request(draft: &mut Draft<'_>) {
@@ -91,6 +91,7 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
             drain_seconds: duration::seconds(&drain).unwrap_or_default(),
         });
     }
+    let locks_out = report.is_primary_open && default_access::is_implicit(draft.cluster);
     let (state, reason, message) = match (&report.blocker, &report.applied) {
         (Some((blocker, problem)), _) => {
             let (reason, remedy) = explain(*blocker);
@@ -106,6 +107,11 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
             no(reason, format!("{problem}; {remedy}{force}"))
         }
         (None, None) => no(Reason::Restoring, "loading the primary's newest backup"),
+        (None, Some(_)) if promote == Promote::Never && locks_out => no(
+            Reason::PrimaryOpen,
+            "the primary admits clients without a token, and this standby would reject them; close the primary, or set \
+             spec.defaultAccess of the standby's TaskStoreCluster",
+        ),
         (None, Some(_)) if promote == Promote::Never => {
             let part = namespaces.map(|all| format!(" to take over {}", all.join(", ")));
             let part = part.unwrap_or_default();

@@ -1,8 +1,8 @@
 //! Rolling updates: applies a changed image or pod setting to running members, one at a time.
 //!
 //! Progress is derived from the pods. A pod is outdated if its image differs from the spec, if it predates
-//! `restartedAt`, or if its hash differs from what its own renderer revision gives for the current spec. An operator
-//! upgrade alone therefore restarts nothing. The next member is recorded in status before its pod changes.
+//! `restartedAt`, or if its hash differs from that of the current spec. An operator upgrade alone therefore restarts
+//! nothing. The next member is recorded in status before its pod changes.
 //!
 //! The order is unready members, lagging members, followers, and finally the leader after a leadership transfer. A
 //! serving member goes down only while all other voters are reachable, caught up and Ready, so a bad image stops at the
@@ -20,7 +20,6 @@ use std::collections::BTreeSet;
 
 use crds::MemberId;
 use crds::job::{Job, RolloutStep};
-use jiff::SignedDuration;
 
 use crate::actions::Impact;
 use crate::plan::budget;
@@ -31,8 +30,6 @@ use crate::plan::pod_diff::{PodChange, outdated};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::{Lifecycle, Pod, PodProblem, VolumeState, quorum};
-
-const EARLIER_LEADER_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
@@ -232,10 +229,7 @@ pub fn change(draft: &mut Draft<'_>) {
         Next::Blocked { next, by } if next == member && !by.is_empty() => {
             draft.wait(Waiting::UpdateBlocked { next, by });
         }
-        _ if !has_rejoined(draft, member) => {
-            draft.wait(Waiting::Rejoin(member));
-            leave_earlier_leader(draft, member);
-        }
+        _ if !has_rejoined(draft, member) => draft.wait(Waiting::Rejoin(member)),
         _ => {
             if let Some(problem) = blocking_app_problem(draft, member) {
                 draft.wait(Waiting::App(member, problem));
@@ -246,27 +240,6 @@ pub fn change(draft: &mut Draft<'_>) {
     left.retain(|other| *other != member);
     if !left.is_empty() {
         draft.wait(Waiting::PendingUpdates(left));
-    }
-}
-
-/// A leader of an earlier version sends whole snapshots, with which a member of a large, busy store never catches up.
-fn leave_earlier_leader(draft: &mut Draft<'_>, member: MemberId) {
-    let Some(leader) = draft.leader.filter(|it| it.lags_without_progress(member)) else {
-        return;
-    };
-    let mut updated = draft.voters();
-    updated.retain(|voter| {
-        leader.is_caught_up(*voter)
-            && draft.observed.is_ready(*voter)
-            && draft.remedies(*voter).restart().is_none()
-    });
-    if !updated.is_empty()
-        && !updated.contains(&leader.id)
-        && draft
-            .step_began()
-            .is_some_and(|at| draft.is_due_at(at + EARLIER_LEADER_GRACE))
-    {
-        transfer_leader(draft, &leader, &updated);
     }
 }
 

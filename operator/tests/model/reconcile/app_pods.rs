@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crds::ConditionType;
 use crds::conditions::get;
-use k8s_openapi::ByteString;
 use operator::context::Context;
 use operator::reconcile::reconcile;
 use operator::resources::app_pods;
@@ -57,20 +56,6 @@ async fn replicas_of_a_rejected_spec_never_become_voters() {
         .await
         .unwrap();
     assert_eq!(spec.unwrap().voters(), 3);
-}
-
-/// An operator that predates `members` rejects ten replicas, and falls back to this spec.
-#[tokio::test]
-async fn the_accepted_spec_has_the_voters_as_its_replicas() {
-    let (server, _) = with_app_pods().await;
-    let secret = server.get(&format!("{CORE}/secrets/demo-accepted-spec"));
-    let stored = secret["data"].as_object().unwrap().values().next().unwrap();
-    let stored: ByteString = serde_json::from_value(stored.clone()).unwrap();
-    let spec: Value = serde_json::from_slice(&stored.0).unwrap();
-    assert_eq!(
-        (&spec["members"], &spec["replicas"]),
-        (&json!(3), &json!(3))
-    );
 }
 
 #[tokio::test]

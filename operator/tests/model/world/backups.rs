@@ -44,7 +44,7 @@ pub struct Bucket {
     /// Whether a restore's target time is later than everything in the bucket.
     pub is_end: bool,
     /// Whether the store that is restored had access rules.
-    pub has_access_rules: bool,
+    pub is_open: bool,
     /// Members that ship the log.
     pub shippers: BTreeSet<MemberId>,
     /// Whether any member has shipped the log.
@@ -129,7 +129,10 @@ impl World {
             }) => return self.record_backup(&name, &version, *status),
             Action::Backup(BackupAction::Prune(call, in_use)) => {
                 let policy = self.policy().expect("it is asked for");
-                let count = usize::try_from(policy.keep.count).expect("positive");
+                let count = policy
+                    .keep
+                    .max_count()
+                    .map_or(usize::MAX, |count| count as usize);
                 self.bucket.spared = (count, in_use);
                 self.objects.backups.requests.prune = Some(order(call, sent_at));
             }
@@ -369,7 +372,7 @@ impl World {
     pub(super) fn check_may_start_empty(&self) {
         if self
             .policy()
-            .is_some_and(BackupPolicy::restores_when_recreated)
+            .is_some_and(BackupPolicy::searches_before_start)
         {
             assert_eq!(
                 self.predecessors(),

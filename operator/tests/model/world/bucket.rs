@@ -128,7 +128,7 @@ impl World {
                     tasks: 3,
                     claimed: true,
                     lossless: is_standby && !self.takeover.is_primary_lost,
-                    had_access_rules: self.bucket.has_access_rules,
+                    had_access_rules: !self.bucket.is_open,
                     namespaces: None,
                     upto: Default::default(),
                     restore: None,

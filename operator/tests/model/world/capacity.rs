@@ -4,7 +4,6 @@ use crds::{MemberId, TaskStoreCluster};
 use limits::{MemoryPlan, storage_budget_bytes};
 use operator::world::capacity::{AppliedQuotas, Capacity, FullNamespaces, MIB, Usage};
 use operator::world::digest;
-use taskstore_proto::level::{Feature, Level};
 
 use super::World;
 use super::effects::{Outcome, Rejected};
@@ -17,16 +16,18 @@ pub struct Contents {
     pub full: Option<FullNamespaces>,
     /// The namespace patterns that have a quota.
     pub quotas: Vec<String>,
+    /// The access rules that the leader was sent last.
+    pub access: Option<crds::access::Access>,
     /// Whether requested snapshots never finish.
     pub is_snapshot_stuck: bool,
 }
 
 impl World {
     fn has_budgets(&self) -> bool {
-        Level(self.raft.feature_level).has(Feature::Budgets)
+        self.raft.feature_level >= 7
     }
 
-    pub(super) fn capacity_report(&self, member: MemberId) -> Option<Box<Capacity>> {
+    pub fn capacity_report(&self, member: MemberId) -> Option<Box<Capacity>> {
         if !self.has_budgets() || self.raft.leader != Some(member) {
             return None;
         }

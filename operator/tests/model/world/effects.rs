@@ -291,7 +291,7 @@ impl World {
                 return self.request_promotion(*member, *promote);
             }
             Action::Member(MemberAction::SetAccess { member, rules }) => {
-                return self.set_access(&seen.0, *member, rules.clone());
+                return self.set_access(seen, *member, rules.clone());
             }
             Action::Member(MemberAction::SetQuotas { leader, .. }) => {
                 return self.set_quotas(&seen.0, *leader);
@@ -670,14 +670,13 @@ impl World {
             placement: Placement::of(cluster, observed, member),
         };
         assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
-        let image = resources::pod::member_image(cluster, member, &observed.default_image);
+        let image = resources::pod::member_image(cluster, observed, member, start);
         let cluster = &*sizes::for_member(cluster, member, observed.volume_of(member));
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);
         let annotations = pod.metadata.annotations.as_ref().expect("rendered");
         let hash = annotations.get(annotation::TEMPLATE_HASH).cloned();
-        let revision = resources::spec_hash::RENDERER_REVISION;
-        assert_eq!(hash, resources::revisions::template_hash(cluster, revision));
+        assert_eq!(hash, Some(resources::spec_hash::hash(&cluster.spec)));
         let uid = pod.metadata.uid.clone().expect("stamped");
         if asks_too_much(&pod) {
             self.too_big.insert(uid.clone());

@@ -38,7 +38,7 @@ impl World {
         let has_rules = self
             .cluster
             .as_ref()
-            .is_some_and(|known| known.spec.access.is_some());
+            .is_some_and(operator::world::default_access::has_rules);
         assert!(
             !has_rules || set.is_subset(&self.told_founders),
             "a store with rules begins without them"

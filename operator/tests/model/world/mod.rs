@@ -646,7 +646,7 @@ impl World {
                 text::list(&config.learners)
             ));
         }
-        if self.raft.feature_level > 0 {
+        if ![0, 10].contains(&self.raft.feature_level) {
             lines.push(format!("feature level {}", self.raft.feature_level));
         }
         if let Some(budget) = &self.objects.budget {

@@ -72,17 +72,18 @@ pub struct Raft {
     pub acknowledged: u64,
 }
 
-/// Returns the highest feature level that the pod's image supports. `next:1` is the next version, `ruled:1` one
-/// with access rules, `sealable:1` one that supports a standby, and `budgeted:1` one with budgets and quotas.
+/// Returns the highest feature level that the pod's image supports. `next:1` is the next version, `holding:1` the one
+/// that can hold a store below level 10, and `old:1` the one before that.
 pub fn feature_level_max(pod: &Pod) -> u32 {
     match pod.image.split(':').next() {
-        Some("next") => 2,
-        Some("ruled") => 5,
-        Some("sealable") => 6,
-        Some("budgeted") => 7,
-        Some("oidc") => 9,
-        _ => 1,
+        Some("next") => 11,
+        Some("old") => 9,
+        _ => 10,
     }
+}
+
+fn serves_low_levels(pod: &Pod) -> bool {
+    matches!(pod.image.split(':').next(), Some("old" | "holding"))
 }
 
 pub fn is_up(pod: &Pod) -> bool {
@@ -290,7 +291,30 @@ impl Raft {
                 .find(|voter| can_lead(voter) && !is_fenced(*voter) && Some(held(*voter)) == most);
             self.term += u64::from(self.leader.is_some());
         }
+        let pods = Vec::from_iter(up.iter().filter_map(|member| objects.pod_of(*member)));
+        self.raise_own_level(&pods);
         self.spread(objects, disks);
+    }
+
+    /// Lets the leader raise a new store, or one below the levels that it serves.
+    fn raise_own_level(&mut self, running: &[&Pod]) {
+        let are_alike = running.iter().all(|it| serves_low_levels(it))
+            || !running.iter().any(|it| serves_low_levels(it));
+        assert!(
+            are_alike || self.feature_level >= 10,
+            "a member runs beside others at a level that it does not serve"
+        );
+        let Some(leader) = running.iter().find(|it| Some(it.member) == self.leader) else {
+            return;
+        };
+        if self.feature_level == 0 {
+            self.feature_level = running
+                .iter()
+                .map(|it| feature_level_max(it))
+                .fold(u32::MAX, u32::min);
+        } else if !serves_low_levels(leader) {
+            self.feature_level = self.feature_level.max(10);
+        }
     }
 
     /// Copies the committed configuration to the disk of every running member.
@@ -454,7 +478,6 @@ impl Raft {
                 String::new()
             },
             version: "1".into(),
-            supports_stop_before: !pod.image.starts_with("old"),
             low_disk_bytes: None,
             source_usage: None,
             initialized: disk.known.is_some(),

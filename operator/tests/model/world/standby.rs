@@ -64,7 +64,6 @@ impl World {
     }
 
     pub fn allow_takeover(&mut self) {
-        self.edit(|cluster| cluster.spec.image = Some("sealable:1".into()));
         self.run();
         self.back_up(|policy| policy.allow_takeover = true);
     }
@@ -123,6 +122,7 @@ impl World {
         (requested == Promote::Never || blocker.is_some()).then(|| StandbyReport {
             failover_wait_seconds: 0,
             is_elected: false,
+            is_primary_open: self.bucket.is_open,
             requested,
             applied: Some(StandbyPosition {
                 index: 90,

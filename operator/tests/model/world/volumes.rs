@@ -18,7 +18,7 @@ impl World {
             .spec
             .backup
             .as_ref()
-            .is_some_and(|it| it.restores_when_recreated());
+            .is_some_and(|it| it.searches_before_start());
         let identity = operator::world::identity(&cluster);
         assert!(identity.is_some() || searches, "recorded first");
         let cluster_id = identity.map_or(self.uid(), |it| it.cluster_id.clone());

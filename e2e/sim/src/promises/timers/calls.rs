@@ -75,13 +75,13 @@ impl<'a> Subject<'a> {
         let ms = length.as_millis() as u64;
         match self.timer {
             Timer::Delay => span(self.create(|it| it.not_before_ms = host::unix_ms() + ms)).await,
-            Timer::Expiration => {
-                span(self.create(|it| it.start_by_ms = host::unix_ms() + ms)).await
-            }
+            Timer::Expiration => span(self.create(|it| it.expires_ms = host::unix_ms() + ms)).await,
             Timer::Backoff => {
                 // The third failure reaches the maximum, and the fourth would exceed it.
-                self.configure(|it| (it.retry_ms_first, it.retry_ms_max) = (ms.div_ceil(4), ms))
-                    .await?;
+                self.configure(|it| {
+                    (it.backoff_initial_ms, it.backoff_max_ms) = (ms.div_ceil(4), ms)
+                })
+                .await?;
                 let mut lease = self.create_and_claim().await?;
                 for _ in 0..fastrand::u8(2..=3) {
                     self.fail(lease, Some(0)).await?;
@@ -99,7 +99,7 @@ impl<'a> Subject<'a> {
                 span(self.client.release(release)).await
             }
             Timer::RateLimit => {
-                self.configure(|it| (it.starts_max, it.starts_per_ms) = (1, ms))
+                self.configure(|it| (it.rate_limit, it.rate_period_ms) = (1, ms))
                     .await?;
                 let sent = now();
                 let lease = self.create_and_claim().await?;
@@ -122,7 +122,7 @@ impl<'a> Subject<'a> {
             }
             Timer::ExtendedLease => span(self.extend(self.create_and_claim().await?, ms)).await,
             Timer::Timeout => {
-                self.create(|it| it.run_ms_max = ms).await?;
+                self.create(|it| it.timeout_ms = ms).await?;
                 let sent = now();
                 let lease = self.claim(LONG_MS).await?;
                 let started = sent..now();
@@ -134,12 +134,12 @@ impl<'a> Subject<'a> {
                     self.records()
                         .write()
                         .put_for(&self.name, &0, length)
-                        .send(),
+                        .try_send(),
                 )
                 .await
             }
             Timer::Retention => {
-                self.configure(|it| it.keep_ms = ms).await?;
+                self.configure(|it| it.retention_ms = ms).await?;
                 let complete = v1::CompleteRequest {
                     lease: Some(self.create_and_claim().await?),
                     ..Default::default()
@@ -182,13 +182,16 @@ impl<'a> Subject<'a> {
         self.client.act(delete).await.map(drop)
     }
 
-    async fn configure(&self, change: impl FnOnce(&mut v1::QueueRules)) -> Result<(), CallError> {
+    async fn configure(
+        &self,
+        change: impl FnOnce(&mut v1::QueueSettings),
+    ) -> Result<(), CallError> {
         let mut request = v1::SetQueueRequest {
             namespace: NAMESPACE.into(),
             queue: self.name.clone(),
-            rules: None,
+            settings: None,
         };
-        change(request.rules.get_or_insert_default());
+        change(request.settings.get_or_insert_default());
         self.client.call(request).await.map(drop)
     }
 
@@ -275,7 +278,7 @@ impl<'a> Subject<'a> {
                 lease_ms,
                 ..Default::default()
             }));
-            write.wait(Duration::from_millis(LONG_MS)).send()
+            write.wait(Duration::from_millis(LONG_MS)).try_send()
         };
         while !acquire().await?.done {}
         Ok(())

@@ -59,8 +59,7 @@ impl Load {
     ) -> Result<Load> {
         fs::create_dir(dir)?;
         let mut bench = Command::new(client);
-        // `--rows` is the spelling that every version of `taskstore` accepts.
-        bench.args(["bench", "--existing", "--rows=cycle", "--seconds=3600"]);
+        bench.args(["bench", "--existing", "--scenarios=cycle", "--seconds=3600"]);
         bench
             .arg(format!("--clients={clients}"))
             .arg("--dir")

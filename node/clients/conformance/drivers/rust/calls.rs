@@ -37,7 +37,7 @@ impl Driver {
                     .map(Command::new_task)
                     .collect::<Result<_>>()?;
                 let created = client
-                    .create_batch(request!(self, CreateBatchRequest { queue, tasks }))
+                    .try_create_batch(request!(self, CreateBatchRequest { queue, tasks }))
                     .await?;
                 let results = created.results.into_iter().flat_map(|item| item.result);
                 let results = results.map(|result| match result {
@@ -94,7 +94,16 @@ impl Driver {
                 let read =
                     |page: v1::ListResponse| ids.extend(page.tasks.into_iter().map(|task| task.id));
                 client
-                    .pages(request!(self, ListRequest { queue }), read)
+                    .pages(
+                        request!(
+                            self,
+                            ListRequest {
+                                queue,
+                                group: command.group
+                            }
+                        ),
+                        read,
+                    )
                     .await?;
                 return Ok(ids.into());
             }
@@ -110,10 +119,12 @@ impl Driver {
             "act" => {
                 let action = v1::Action::from_str_name(&format!("ACTION_{}", command.action));
                 let state = v1::TaskState::from_str_name(&format!("TASK_STATE_{}", command.state));
-                let (action, state) = action.zip(state).ok_or("unknown action or state")?;
+                let action = action.ok_or("unknown action")?;
                 let filter = Some(v1::Filter {
                     queue,
-                    states: vec![state.into()],
+                    states: Vec::from_iter(state.map(Into::into)),
+                    group: command.group,
+                    all: command.all,
                     ..Default::default()
                 });
                 let request = request!(
@@ -141,7 +152,7 @@ impl Driver {
     async fn claim(&self, command: Command) -> Result<Value> {
         let Command {
             queue,
-            tasks_max,
+            max_tasks,
             wait_ms,
             lease_ms,
             ..
@@ -151,7 +162,7 @@ impl Driver {
             self,
             ClaimRequest {
                 queues,
-                tasks_max,
+                max_tasks,
                 wait_ms,
                 lease_ms
             }
@@ -186,7 +197,7 @@ impl Driver {
     }
 
     pub async fn queue_call(&self, command: Command) -> Result<Value> {
-        let (client, queue) = (&self.client, command.queue);
+        let (client, reset, queue) = (&self.client, command.reset(), command.queue);
         let queue = match command.call.as_str() {
             "stats" => {
                 let stats = client
@@ -205,17 +216,41 @@ impl Driver {
                 return Ok(names.into());
             }
             "set_group_rate" => {
-                let limit = |rules: &mut v1::QueueRules| {
-                    (rules.group_starts_max, rules.group_starts_per_ms) = (1, command.every_ms)
-                };
+                let settings = Some(v1::QueueSettings {
+                    group_rate_limit: 1,
+                    group_rate_period_ms: command.every_ms,
+                    ..Default::default()
+                });
                 client
-                    .update_queue(request!(self, GetQueueRequest { queue }), limit)
+                    .update_queue(request!(self, UpdateQueueRequest { queue, settings }))
                     .await?
             }
             "set_queue" => {
-                let get = request!(self, GetQueueRequest { queue });
+                let settings = Some(v1::QueueSettings {
+                    max_concurrency: command.max_concurrency.value(),
+                    ..Default::default()
+                });
+                let update = request!(
+                    self,
+                    UpdateQueueRequest {
+                        queue,
+                        settings,
+                        reset
+                    }
+                );
+                client.update_queue(update).await?
+            }
+            "copy_settings" => {
+                let found = client
+                    .get_queue(request!(self, GetQueueRequest { queue }))
+                    .await?;
+                let settings = Some(v1::QueueSettings {
+                    rate_limit: command.rate_limit.value(),
+                    ..found.settings.unwrap_or_default()
+                });
+                let queue = command.to;
                 client
-                    .update_queue(get, |rules| rules.running_max = command.running_max)
+                    .set_queue(request!(self, SetQueueRequest { queue, settings }))
                     .await?
             }
             "pause" => {
@@ -239,8 +274,8 @@ impl Driver {
                     .await?
             }
         };
-        let running_max = queue.rules.unwrap_or_default().running_max;
-        Ok(json!({"paused": queue.paused, "running_max": running_max}))
+        let max_concurrency = queue.settings.unwrap_or_default().max_concurrency;
+        Ok(json!({"paused": queue.paused, "max_concurrency": max_concurrency}))
     }
 
     pub async fn schedule_call(&self, command: Command) -> Result<Value> {
@@ -280,7 +315,17 @@ impl Driver {
                         task
                     }
                 );
-                client.ensure_schedule(request).await?
+                client.set_schedule(request).await?
+            }
+            "pause_schedule" => {
+                client
+                    .pause_schedule(request!(self, PauseScheduleRequest { name }))
+                    .await?
+            }
+            "resume_schedule" => {
+                client
+                    .resume_schedule(request!(self, ResumeScheduleRequest { name }))
+                    .await?
             }
             _ => {
                 client

@@ -9,21 +9,23 @@ use crate::protocol::{Command, Result};
 
 impl Driver {
     pub async fn group_call(&self, command: Command) -> Result<Value> {
-        let (client, queue, group) = (&self.client, command.queue, command.group);
+        let (client, reset) = (&self.client, command.reset());
+        let (queue, group) = (command.queue, command.group.unwrap_or_default());
         Ok(describe(match command.call.as_str() {
             "set_group" => {
-                let limits = Some(v1::GroupLimits {
-                    running_max: command.running_max,
-                    starts_max: command.starts_max,
-                    starts_per_ms: command.every_ms,
+                let settings = Some(v1::GroupSettings {
+                    max_concurrency: command.max_concurrency.value(),
+                    rate_limit: command.rate_limit.value(),
+                    rate_period_ms: command.every_ms,
                 });
                 client
-                    .set_group(request!(
+                    .update_group(request!(
                         self,
-                        SetGroupRequest {
+                        UpdateGroupRequest {
                             queue,
                             group,
-                            limits
+                            settings,
+                            reset
                         }
                     ))
                     .await?
@@ -62,6 +64,6 @@ impl Driver {
 }
 
 fn describe(it: v1::Group) -> Value {
-    let running_max = it.limits.unwrap_or_default().running_max;
-    json!({"group": it.group, "paused": it.paused, "running_max": running_max, "unfinished": it.unfinished})
+    let max_concurrency = it.settings.unwrap_or_default().max_concurrency;
+    json!({"group": it.group, "paused": it.paused, "max_concurrency": max_concurrency, "unfinished": it.unfinished})
 }

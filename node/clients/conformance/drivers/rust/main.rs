@@ -79,13 +79,21 @@ async fn main() -> Result<()> {
 fn endpoints() -> Result<Endpoints> {
     let file = |name| var(name).ok().map(|path| Pem::File(path.into()));
     let identity = file("TASKSTORE_CERTIFICATE_FILE").zip(file("TASKSTORE_KEY_FILE"));
-    let trust = file("TASKSTORE_CA_FILE").map_or(Trust::Plain, |ca| Trust::Tls {
+    let (mounted, mounted_ca) = match Endpoints::mounted() {
+        Some(Endpoints {
+            addresses,
+            trust: Trust::Tls { ca, .. },
+        }) => (addresses, Some(ca)),
+        _ => Default::default(),
+    };
+    let ca = file("TASKSTORE_CA_FILE").or(mounted_ca);
+    let trust = ca.map_or(Trust::Plain, |ca| Trust::Tls {
         ca,
         server_name: var("TASKSTORE_SERVER_NAME").ok(),
         identity: identity.map(|(certificate, key)| Identity { certificate, key }),
     });
-    let addresses = var("TASKSTORE_ENDPOINTS")?;
-    let addresses = addresses.split(',').map(String::from).collect();
+    let given = var("TASKSTORE_ENDPOINTS");
+    let addresses = given.map_or(mounted, |all| all.split(',').map(String::from).collect());
     Ok(Endpoints { addresses, trust })
 }
 
@@ -121,11 +129,11 @@ impl Driver {
                 self.workflow_call(command).await
             }
             "health" => Ok(json!({"healthy": self.health.get().is_some_and(Health::is_healthy)})),
-            "record" | "records" | "put" | "delete" | "add" | "write" | "lock" | "unlock"
-            | "watch" => self.record_call(command).await,
+            "record" | "records" | "put" | "delete" | "add" | "write" | "commit" | "lock"
+            | "unlock" | "watch" => self.record_call(command).await,
             call if call.contains("schedule") => self.schedule_call(command).await,
             "queue" | "set_queue" | "set_group_rate" | "stats" | "queues" | "pause" | "resume"
-            | "delete_queue" => self.queue_call(command).await,
+            | "delete_queue" | "copy_settings" => self.queue_call(command).await,
             _ => self.task_call(command).await,
         }
     }

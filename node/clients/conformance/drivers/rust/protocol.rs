@@ -1,7 +1,6 @@
 //! The commands that the driver reads and the events that it writes.
 
 use std::collections::HashMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
@@ -22,6 +21,7 @@ pub struct Command {
     pub call: String,
     pub queue: String,
     pub queues: Option<Vec<String>>,
+    pub to: String,
     pub id: String,
     pub kind: String,
     pub priority: u32,
@@ -30,16 +30,17 @@ pub struct Command {
     pub payload: Option<Data>,
     pub result: Option<Data>,
     pub tasks: Vec<Command>,
-    pub tasks_max: u32,
+    pub max_tasks: u32,
     pub wait_ms: u64,
     pub lease_ms: u64,
     pub message: String,
     pub action: String,
     pub state: String,
     pub status: String,
-    pub running_max: u32,
-    pub starts_max: u32,
-    pub group: String,
+    pub all: bool,
+    pub max_concurrency: Limit,
+    pub rate_limit: Limit,
+    pub group: Option<String>,
     pub overridden: bool,
     pub steps: Vec<Node>,
     pub exist_ok: bool,
@@ -49,7 +50,8 @@ pub struct Command {
     pub any_member: bool,
     pub prefix: String,
     pub value: String,
-    pub revision: String,
+    pub revision: Option<String>,
+    pub ttl_ms: Option<u64>,
     pub by: String,
     pub target: u64,
     pub concurrency: usize,
@@ -57,6 +59,22 @@ pub struct Command {
     pub typed: bool,
     pub by_kind: bool,
     pub scripts: HashMap<String, Script>,
+}
+
+/// 0 if it is absent, and `None` if it is to be reset.
+#[derive(Deserialize, Clone, Copy)]
+pub struct Limit(Option<u32>);
+
+impl Default for Limit {
+    fn default() -> Limit {
+        Limit(Some(0))
+    }
+}
+
+impl Limit {
+    pub fn value(self) -> u32 {
+        self.0.unwrap_or_default()
+    }
 }
 
 #[derive(Deserialize, Default)]
@@ -98,16 +116,24 @@ impl Data {
 }
 
 impl Command {
+    /// The names of the limits that are `null`.
+    pub fn reset(&self) -> Vec<String> {
+        let limits = [
+            ("max_concurrency", self.max_concurrency),
+            ("rate_limit", self.rate_limit),
+        ];
+        let reset = limits.into_iter().filter(|(_, limit)| limit.0.is_none());
+        reset.map(|(name, _)| name.to_owned()).collect()
+    }
+
     pub fn new_task(&self) -> Result<v1::NewTask> {
         let (payload, content_type) = Data::encode(self.payload.as_ref())?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-        let start = self.delay_ms.map(|ms| now + Duration::from_millis(ms));
         Ok(v1::NewTask {
             id: self.id.clone(),
             kind: self.kind.clone(),
             priority: self.priority,
-            run_ms_max: self.timeout_ms,
-            not_before_ms: start.unwrap_or_default().as_millis().try_into()?,
+            timeout_ms: self.timeout_ms,
+            delay_ms: self.delay_ms.unwrap_or_default(),
             payload,
             content_type: content_type.to_owned(),
             ..Default::default()

@@ -30,6 +30,12 @@ impl Driver {
                 let found = records.list::<Value>(&command.prefix).await?;
                 found.into_iter().map(|record| record.key).collect()
             }
+            "put" if let Some(ttl_ms) = command.ttl_ms => {
+                let put = records
+                    .write()
+                    .put_for(key, &value()?, Duration::from_millis(ttl_ms));
+                put.send().await?.revision.to_string().into()
+            }
             "put" => records.put(key, &value()?).await?.to_string().into(),
             "delete" => records.delete(key).await?.into(),
             "add" => records
@@ -37,12 +43,19 @@ impl Driver {
                 .await?
                 .to_string()
                 .into(),
-            "write" => {
-                let write = records.write().if_revision(key, command.revision.parse()?);
-                let write = write
+            call @ ("write" | "commit") => {
+                let mut write = records
+                    .write()
                     .put(key, &value()?)
                     .create(&command.queue, command.new_task()?);
-                json!({"done": write.send().await?.done})
+                if let Some(revision) = &command.revision {
+                    write = write.if_revision(key, revision.parse()?);
+                }
+                let written = match call {
+                    "write" => write.try_send().await?,
+                    _ => write.send().await?,
+                };
+                json!({"done": written.done})
             }
             "lock" => {
                 self.lock(key, Duration::from_millis(command.lease_ms))

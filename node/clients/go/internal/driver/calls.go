@@ -18,10 +18,14 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	}
 	stored, _ := d.claimed.Load(c.ID)
 	claimed, _ := stored.(taskstore.Leased)
+	var states []taskstore.State
+	if c.State != "" {
+		states = append(states, taskstore.State(c.State))
+	}
 	switch c.Call {
 	case "create":
 		options := taskstore.Options{
-			ID: c.ID, Kind: c.Kind, Priority: c.Priority, Delay: c.Delay.duration(), Timeout: c.Timeout.duration(),
+			ID: c.ID, Kind: c.Kind, Priority: c.Priority, Delay: orZero(c.Delay).duration(), Timeout: c.Timeout.duration(),
 		}
 		created, err := queue.Create(ctx, s, c.Payload.value(), options)
 		return object{"id": created.ID, "revision": fmt.Sprint(created.Revision), "existed": created.Existed}, err
@@ -46,7 +50,8 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "release":
 		return nil, s.Release(ctx, claimed, 0)
 	case "tasks":
-		return collect(s.Tasks(ctx, c.Queue, taskstore.ListOptions{}), func(t taskstore.TaskInfo) string { return t.ID })
+		listed := queue.Tasks(ctx, s, taskstore.ListOptions{Group: c.Group})
+		return collect(listed, func(t taskstore.TaskInfo) string { return t.ID })
 	case "cancel":
 		return nil, s.Cancel(ctx, c.ID)
 	case "run_now":
@@ -54,12 +59,11 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "delete_task":
 		return nil, s.DeleteTask(ctx, c.ID)
 	case "act":
-		states := []taskstore.State{taskstore.State(c.State)}
-		return s.Act(ctx, taskstore.Action(c.Action), taskstore.Filter{Queue: c.Queue, States: states})
+		return queue.Act(ctx, s, taskstore.Action(c.Action), taskstore.Filter{States: states, Group: c.Group, All: c.All})
 
 	case "queue":
 		info, err := s.Queue(ctx, c.Queue)
-		return object{"paused": info.Paused, "running_max": info.Config().MaxConcurrency}, err
+		return object{"paused": info.Paused, "max_concurrency": info.Settings.MaxConcurrency}, err
 	case "create_workflow":
 		if c.ExistOK {
 			return s.EnsureWorkflow(ctx, node{Chain: c.Steps}.steps(queue))
@@ -68,10 +72,6 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "child_results":
 		return taskstore.NewQueue[any, string](c.Queue).WithDefaults(taskstore.Options{Kind: c.Kind}).ChildResults(ctx, s, c.ID)
 	case "workflows":
-		var states []taskstore.State
-		if c.State != "" {
-			states = append(states, taskstore.State(c.State))
-		}
 		listed := s.Workflows(ctx, states...)
 		if c.Status != "" {
 			listed = s.WorkflowsByStatus(ctx, c.Status)
@@ -98,23 +98,35 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "act_on_workflow":
 		return s.ActOnWorkflow(ctx, taskstore.Action(c.Action), c.ID)
 	case "set_group_rate":
-		return s.ConfigureQueue(ctx, c.Queue, func(settings *taskstore.QueueConfig) {
-			settings.GroupRateLimit, settings.GroupRatePeriod = 1, c.Every.duration()
-		})
+		update := taskstore.QueueUpdate{GroupRateLimit: new(1), GroupRatePeriod: c.Every.optional()}
+		return s.ConfigureQueue(ctx, c.Queue, update)
 	case "set_group":
-		limits := taskstore.GroupConfig{MaxConcurrency: c.RunningMax, RateLimit: c.StartsMax, RatePeriod: c.Every.duration()}
-		group, err := s.ConfigureGroup(ctx, c.Queue, c.Group, limits)
+		group, err := s.ConfigureGroup(ctx, c.Queue, *c.Group, taskstore.GroupUpdate{
+			MaxConcurrency: c.MaxConcurrency.value, RateLimit: c.RateLimit.value, RatePeriod: c.Every.optional(),
+			Reset: c.resets(),
+		})
 		return describeGroup(group), err
 	case "pause_group":
-		group, err := s.PauseGroup(ctx, c.Queue, c.Group, c.Delay.duration())
+		if c.Delay == nil {
+			group, err := s.PauseGroupUntilResumed(ctx, c.Queue, *c.Group)
+			return describeGroup(group), err
+		}
+		group, err := s.PauseGroup(ctx, c.Queue, *c.Group, c.Delay.duration())
 		return describeGroup(group), err
 	case "resume_group":
-		group, err := s.ResumeGroup(ctx, c.Queue, c.Group)
+		group, err := s.ResumeGroup(ctx, c.Queue, *c.Group)
 		return describeGroup(group), err
 	case "groups":
 		return collect(s.Groups(ctx, c.Queue, taskstore.GroupsOptions{Overridden: c.Overridden}), describeGroup)
 	case "set_queue":
-		return s.ConfigureQueue(ctx, c.Queue, func(settings *taskstore.QueueConfig) { settings.MaxConcurrency = c.RunningMax })
+		return s.ConfigureQueue(ctx, c.Queue, taskstore.QueueUpdate{MaxConcurrency: c.MaxConcurrency.value, Reset: c.resets()})
+	case "copy_settings":
+		from, err := s.Queue(ctx, c.Queue)
+		if err != nil {
+			return nil, err
+		}
+		from.Settings.RateLimit = *c.RateLimit.value
+		return s.ConfigureQueue(ctx, c.To, from.Settings.AsUpdate())
 	case "stats":
 		stats, err := s.Stats(ctx, c.Queue)
 		return object{"available": stats.Available}, err
@@ -138,8 +150,11 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "set_schedule":
 		return queue.SetSchedule(ctx, s, c.Name, c.Payload.value(), taskstore.ScheduleOptions{Every: c.Every.duration()})
 	case "schedule":
-		found, err := s.Schedule(ctx, c.Name)
-		return object{"queue": found.Queue, "every_ms": found.Every.Milliseconds(), "paused": found.Paused}, err
+		return describeSchedule(s.Schedule(ctx, c.Name))
+	case "pause_schedule":
+		return describeSchedule(s.PauseSchedule(ctx, c.Name))
+	case "resume_schedule":
+		return describeSchedule(s.ResumeSchedule(ctx, c.Name))
 	case "schedules":
 		return collect(s.Schedules(ctx), func(s taskstore.Schedule) string { return s.Name })
 	case "run_schedule":
@@ -157,6 +172,11 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "records":
 		return collect(s.Records(ctx, c.Prefix), func(r taskstore.Record) string { return r.Key })
 	case "put":
+		if c.TTL != nil {
+			put := taskstore.Put{Key: c.Key, Value: json.RawMessage(c.Value), TTL: c.TTL.optional()}
+			written, err := s.Write(ctx, taskstore.Transaction{Effects: []taskstore.Effect{put}})
+			return fmt.Sprint(written.Revision), err
+		}
 		revision, err := s.Put(ctx, c.Key, json.RawMessage(c.Value))
 		return fmt.Sprint(revision), err
 	case "delete":
@@ -164,15 +184,19 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "add":
 		count, err := s.Add(ctx, c.Key, c.By)
 		return fmt.Sprint(count), err
-	case "write":
+	case "write", "commit":
+		var when []taskstore.Condition
+		if c.Revision != nil {
+			when = append(when, taskstore.Unchanged{Key: c.Key, Revision: *c.Revision})
+		}
 		_, err := s.Write(ctx, taskstore.Transaction{
-			When: []taskstore.Condition{taskstore.Unchanged{Key: c.Key, Revision: c.Revision}},
+			When: when,
 			Effects: []taskstore.Effect{
 				taskstore.Put{Key: c.Key, Value: json.RawMessage(c.Value)},
 				queue.CreateEffect(c.Payload.value(), taskstore.Options{}),
 			},
 		})
-		if errors.Is(err, taskstore.ErrConflict) {
+		if c.Call == "write" && errors.Is(err, taskstore.ErrConflict) {
 			return object{"done": false}, nil
 		}
 		return object{"done": true}, err
@@ -223,7 +247,7 @@ func typed[T any](ctx context.Context, d *driver, c command) (any, error) {
 		return describe(info)
 	}
 	claimed, err := d.store.Claim(ctx, taskstore.ClaimOptions{
-		Queues: []string{c.Queue}, MaxTasks: c.TasksMax, Wait: c.Wait.duration(), Lease: c.Lease.duration(),
+		Queues: []string{c.Queue}, MaxTasks: c.MaxTasks, Wait: c.Wait.duration(), Lease: c.Lease.duration(),
 	})
 	tasks := make([]any, len(claimed))
 	for i, info := range claimed {
@@ -241,14 +265,14 @@ func (d *driver) createMany(ctx context.Context, queue taskstore.Queue[any, any]
 		tasks[i] = taskstore.NewTask[any]{Payload: item.Payload.value(), Options: taskstore.Options{ID: item.ID}}
 	}
 	created, err := queue.CreateMany(ctx, d.store, tasks)
-	var batch *taskstore.BatchError
-	if err != nil && !errors.As(err, &batch) {
+	batch, isPartial := errors.AsType[*taskstore.BatchError](err)
+	if err != nil && !isPartial {
 		return nil, err
 	}
 	results := make([]object, len(created))
 	for i := range created {
 		results[i] = object{"id": created[i].ID, "existed": created[i].Existed}
-		if batch != nil && batch.Errors[i] != nil {
+		if isPartial && batch.Errors[i] != nil {
 			results[i] = object{"error": reason(batch.Errors[i])}
 		}
 	}

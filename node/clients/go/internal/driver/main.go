@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,34 +23,69 @@ type command struct {
 	N, Target                                 int
 	Call, Queue, ID, Kind, As, Message, State string
 	Status                                    taskstore.WorkflowStatus
-	Action, Name, Key, Prefix, Value, Group   string
+	Action, Name, Key, Prefix, Value          string
+	To                                        string
 	Payload, Result                           data
 	Tasks                                     []command
 	Scripts                                   map[string]script
 	Queues                                    []string
 	Steps                                     []node
-	Typed, Overridden                         bool
-	Priority, Concurrency                     int
+	Typed, Overridden, All                    bool
+	Concurrency                               int
+	Group                                     *string
+	Priority                                  *int
 
-	AnyMember  bool   `json:"any_member"`
-	ByKind     bool   `json:"by_kind"`
-	ExistOK    bool   `json:"exist_ok"`
-	StartsMax  int    `json:"starts_max"`
-	TasksMax   int    `json:"tasks_max"`
-	RunningMax int    `json:"running_max"`
-	Revision   uint64 `json:",string"`
-	By         int64  `json:",string"`
-	Delay      millis `json:"delay_ms"`
-	Wait       millis `json:"wait_ms"`
-	Lease      millis `json:"lease_ms"`
-	Every      millis `json:"every_ms"`
-	Timeout    millis `json:"timeout_ms"`
-	Grace      millis `json:"grace_ms"`
+	AnyMember      bool    `json:"any_member"`
+	ByKind         bool    `json:"by_kind"`
+	ExistOK        bool    `json:"exist_ok"`
+	RateLimit      limit   `json:"rate_limit"`
+	MaxTasks       int     `json:"max_tasks"`
+	MaxConcurrency limit   `json:"max_concurrency"`
+	Revision       *uint64 `json:",string"`
+	By             int64   `json:",string"`
+	Delay          *millis `json:"delay_ms"`
+	TTL            *millis `json:"ttl_ms"`
+	Wait           millis  `json:"wait_ms"`
+	Lease          millis  `json:"lease_ms"`
+	Every          *millis `json:"every_ms"`
+	Timeout        millis  `json:"timeout_ms"`
+	Grace          millis  `json:"grace_ms"`
 }
 
 type millis int64
 
 func (m millis) duration() time.Duration { return time.Duration(m) * time.Millisecond }
+
+func (m *millis) optional() *time.Duration {
+	if m == nil {
+		return nil
+	}
+	return new(m.duration())
+}
+
+func orZero[T any](optional *T) T { return *cmp.Or(optional, new(T)) }
+
+// A limit is absent, null or a number.
+type limit struct {
+	value  *int
+	isNull bool
+}
+
+func (l *limit) UnmarshalJSON(text []byte) error {
+	l.isNull = string(text) == "null"
+	return json.Unmarshal(text, &l.value)
+}
+
+// resets returns the limits that are null.
+func (c command) resets() (names []taskstore.Setting) {
+	if c.MaxConcurrency.isNull {
+		names = append(names, taskstore.SettingMaxConcurrency)
+	}
+	if c.RateLimit.isNull {
+		names = append(names, taskstore.SettingRateLimit)
+	}
+	return names
+}
 
 // data is a payload or result.
 type data struct {
@@ -99,7 +135,7 @@ func (d *driver) emit(name string, event object) {
 }
 
 func reason(err error) string {
-	if e := (*taskstore.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*taskstore.Error](err); ok {
 		return e.Reason
 	}
 	if errors.Is(err, context.Canceled) {
@@ -133,14 +169,12 @@ func main() {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		d.cancels.Store(c.N, cancel)
-		running.Add(1)
-		go func() {
-			defer running.Done()
+		running.Go(func() {
 			if value, err := d.call(ctx, c); err != nil {
 				d.emit("response", object{"n": c.N, "error": object{"reason": reason(err), "message": err.Error()}})
 			} else {
 				d.emit("response", object{"n": c.N, "value": value})
 			}
-		}()
+		})
 	}
 }

@@ -39,5 +39,11 @@ func describeTask[T any](task *taskstore.Task[T]) object {
 }
 
 func describeGroup(g taskstore.GroupInfo) object {
-	return object{"group": g.Group, "paused": g.Paused, "running_max": g.Config().MaxConcurrency, "unfinished": g.Unfinished}
+	return object{
+		"group": g.Group, "paused": g.Paused, "max_concurrency": g.Settings.MaxConcurrency, "unfinished": g.Unfinished,
+	}
+}
+
+func describeSchedule(s taskstore.Schedule, err error) (object, error) {
+	return object{"queue": s.Queue, "every_ms": s.Every.Milliseconds(), "paused": s.Paused}, err
 }

@@ -12,6 +12,7 @@ const NewTaskUniqueKeyBytesMax = 128
 const NewTaskGroupBytesMax = 128
 const NewTaskLabelsMax = 8
 const NewTaskLabelsBytesMax = 128
+const NewTaskDelayMsMax = 315360000000
 const CreateBatchTasksMax = 1000
 const ClaimQueuesMax = 128
 const ClaimTasksMax = 1000
@@ -67,21 +68,24 @@ const AcquireRecordLeaseMsMax = 86400000
 const AcquireRecordWaitMsMax = 60000
 const AcquireRecordRequestIDBytesMax = 128
 const WriteBatchWritesMax = 256
-const QueueRulesAttemptsMax = 1000
-const QueueRulesCrashesMax = 1000
-const QueueRulesRetryMsFirstMax = 315360000000
-const QueueRulesRetryMsMax = 315360000000
-const QueueRulesStartsMax = 1000000
-const QueueRulesStartsPerMsMax = 86400000
-const QueueRulesKeepMsMax = 7776000000
-const QueueRulesKeepTasksMax = 1000000
-const QueueRulesGroupStartsMax = 1000000
-const QueueRulesGroupStartsPerMsMax = 86400000
-const GroupLimitsStartsMax = 1000000
-const GroupLimitsStartsPerMsMax = 86400000
+const QueueSettingsAttemptsMax = 1000
+const QueueSettingsLeaseExpirationsMax = 1000
+const QueueSettingsBackoffInitialMsMax = 315360000000
+const QueueSettingsBackoffMsMax = 315360000000
+const QueueSettingsRateLimitMax = 1000000
+const QueueSettingsRatePeriodMsMax = 86400000
+const QueueSettingsRetentionMsMax = 7776000000
+const QueueSettingsRetentionCountMax = 1000000
+const QueueSettingsGroupRateLimitMax = 1000000
+const QueueSettingsGroupRatePeriodMsMax = 86400000
+const UpdateQueueResetMax = 100
+const GroupSettingsRateLimitMax = 1000000
+const GroupSettingsRatePeriodMsMax = 86400000
 const ListGroupsGroupBytesMax = 128
 const ListGroupsPageSizeMax = 1000
 const SetGroupGroupBytesMax = 128
+const UpdateGroupGroupBytesMax = 128
+const UpdateGroupResetMax = 100
 const PauseGroupGroupBytesMax = 128
 const PauseGroupDurationMsMax = 315360000000
 const ResumeGroupGroupBytesMax = 128
@@ -95,50 +99,58 @@ func OptionName(word string) string {
 		return "AfterKey"
 	case "after_revision":
 		return "AfterRevision"
-	case "attempts_max":
-		return "MaxAttempts"
+	case "backoff_initial_ms":
+		return "BackoffInitial"
+	case "backoff_max_ms":
+		return "BackoffMax"
 	case "before_ms":
 		return "BeforeAt"
-	case "bytes_max":
-		return "MaxBytes"
 	case "claim_id":
 		return "ClaimID"
 	case "content_type":
 		return "ContentType"
-	case "crashes_max":
-		return "MaxLeaseExpirations"
 	case "delay_ms":
 		return "Delay"
 	case "duration_ms":
 		return "Duration"
 	case "every_ms":
 		return "Every"
+	case "expires_ms":
+		return "ExpiresAt"
 	case "finished_before_ms":
 		return "FinishedBefore"
 	case "finished_from_ms":
 		return "FinishedFrom"
-	case "group_running_max":
-		return "MaxGroupConcurrency"
-	case "group_starts_max":
+	case "group_rate_limit":
 		return "GroupRateLimit"
-	case "group_starts_per_ms":
+	case "group_rate_period_ms":
 		return "GroupRatePeriod"
 	case "if_revision":
 		return "IfRevision"
-	case "keep_ms":
-		return "Retention"
 	case "keep_payloads":
 		return "KeepPayloads"
-	case "keep_tasks":
-		return "RetentionCount"
 	case "lease_ms":
 		return "Lease"
 	case "lease_token":
 		return "LeaseToken"
+	case "max_attempts":
+		return "MaxAttempts"
 	case "max_bytes":
 		return "MaxBytes"
+	case "max_concurrency":
+		return "MaxConcurrency"
+	case "max_group_concurrency":
+		return "MaxGroupConcurrency"
+	case "max_lease_expirations":
+		return "MaxLeaseExpirations"
+	case "max_lease_token":
+		return "MaxLeaseToken"
 	case "max_length":
 		return "MaxLength"
+	case "max_revision":
+		return "MaxRevision"
+	case "max_tasks":
+		return "MaxTasks"
 	case "min_revision":
 		return "MinRevision"
 	case "needs_success":
@@ -157,30 +169,24 @@ func OptionName(word string) string {
 		return "PausedBy"
 	case "payload_contains":
 		return "PayloadContains"
+	case "rate_limit":
+		return "RateLimit"
+	case "rate_period_ms":
+		return "RatePeriod"
 	case "request_id":
 		return "RequestID"
+	case "retention_count":
+		return "RetentionCount"
+	case "retention_ms":
+		return "Retention"
 	case "retry_after_ms":
 		return "RetryAfter"
-	case "retry_ms_first":
-		return "BackoffInitial"
-	case "retry_ms_max":
-		return "BackoffMax"
-	case "run_ms_max":
-		return "Timeout"
-	case "running_max":
-		return "MaxConcurrency"
 	case "since_ms":
 		return "SinceAt"
-	case "start_by_ms":
-		return "ExpiresAt"
-	case "starts_max":
-		return "RateLimit"
-	case "starts_per_ms":
-		return "RatePeriod"
-	case "tasks_max":
-		return "MaxTasks"
 	case "time_zone":
 		return "TimeZone"
+	case "timeout_ms":
+		return "Timeout"
 	case "ttl_ms":
 		return "TTL"
 	case "unique_key":
@@ -197,25 +203,6 @@ func OptionName(word string) string {
 	return word
 }
 
-// EarlierName returns the earlier name of an option, and any other word as it is.
-func EarlierName(word string) string {
-	switch word {
-	case "MaxLeaseExpirations":
-		return "MaxCrashes"
-	case "MaxGroupConcurrency":
-		return "GroupConcurrency"
-	case "BackoffInitial":
-		return "InitialBackoff"
-	case "BackoffMax":
-		return "MaxBackoff"
-	case "MaxConcurrency":
-		return "Concurrency"
-	case "ExpiresAt":
-		return "StartBy"
-	}
-	return word
-}
-
 type NewTask struct {
 	ID            string   `json:"id,omitzero"`
 	Kind          string   `json:"kind,omitzero"`
@@ -224,65 +211,66 @@ type NewTask struct {
 	Priority      int      `json:"priority,omitzero"`
 	NotBeforeMs   Time     `json:"not_before_ms,omitzero"`
 	LeaseMs       Duration `json:"lease_ms,omitzero"`
-	AttemptsMax   int      `json:"attempts_max,omitzero"`
+	MaxAttempts   int      `json:"max_attempts,omitzero"`
 	UniqueKey     string   `json:"unique_key,omitzero"`
 	UniqueRunning bool     `json:"unique_running,omitzero"`
 	Replace       bool     `json:"replace,omitzero"`
 	Group         string   `json:"group,omitzero"`
 	Parent        string   `json:"parent,omitzero"`
 	Labels        []string `json:"labels,omitzero"`
-	RunMsMax      Duration `json:"run_ms_max,omitzero"`
-	StartByMs     Time     `json:"start_by_ms,omitzero"`
+	TimeoutMs     Duration `json:"timeout_ms,omitzero"`
+	ExpiresMs     Time     `json:"expires_ms,omitzero"`
 	NeedsSuccess  bool     `json:"needs_success,omitzero"`
 	Cleanup       bool     `json:"cleanup,omitzero"`
 	WaitsWith     string   `json:"waits_with,omitzero"`
+	DelayMs       Duration `json:"delay_ms,omitzero"`
 	Traceparent   string   `json:"traceparent,omitzero"`
 	Tracestate    string   `json:"tracestate,omitzero"`
 }
 
 type Task struct {
-	Namespace      string      `json:"namespace,omitzero"`
-	Queue          string      `json:"queue,omitzero"`
-	ID             string      `json:"id,omitzero"`
-	Kind           string      `json:"kind,omitzero"`
-	Payload        []byte      `json:"payload,omitzero"`
-	ContentType    string      `json:"content_type,omitzero"`
-	Priority       int         `json:"priority,omitzero"`
-	NotBeforeMs    Time        `json:"not_before_ms,omitzero"`
-	LeaseMs        Duration    `json:"lease_ms,omitzero"`
-	AttemptsMax    int         `json:"attempts_max,omitzero"`
-	State          Enum        `json:"state,omitzero"`
-	Attempts       int         `json:"attempts,omitzero"`
-	Abandonments   int         `json:"abandonments,omitzero"`
-	CreatedMs      Time        `json:"created_ms,omitzero"`
-	FinishedMs     Time        `json:"finished_ms,omitzero"`
-	LeaseToken     uint64      `json:"lease_token,omitzero,string"`
-	Result         []byte      `json:"result,omitzero"`
-	Error          string      `json:"error,omitzero"`
-	PayloadBytes   uint64      `json:"payload_bytes,omitzero"`
-	Revision       uint64      `json:"revision,omitzero,string"`
-	Group          string      `json:"group,omitzero"`
-	Parent         string      `json:"parent,omitzero"`
-	Children       int         `json:"children,omitzero"`
-	ChildrenFailed int         `json:"children_failed,omitzero"`
-	WaitsFor       Enum        `json:"waits_for,omitzero"`
-	WaitsUntilMs   Time        `json:"waits_until_ms,omitzero"`
-	Errors         []TaskError `json:"errors,omitzero"`
-	Worker         string      `json:"worker,omitzero"`
-	Progress       string      `json:"progress,omitzero"`
-	Labels         []string    `json:"labels,omitzero"`
-	RunMsMax       Duration    `json:"run_ms_max,omitzero"`
-	StartByMs      Time        `json:"start_by_ms,omitzero"`
-	NeedsSuccess   bool        `json:"needs_success,omitzero"`
-	StartedMs      Time        `json:"started_ms,omitzero"`
-	LastWorker     string      `json:"last_worker,omitzero"`
-	NamespaceFull  bool        `json:"namespace_full,omitzero"`
-	Cleanup        bool        `json:"cleanup,omitzero"`
-	WaitsWith      string      `json:"waits_with,omitzero"`
-	Step           bool        `json:"step,omitzero"`
-	UnhandledMs    *Duration   `json:"unhandled_ms,omitzero"`
-	Traceparent    string      `json:"traceparent,omitzero"`
-	Tracestate     string      `json:"tracestate,omitzero"`
+	Namespace        string      `json:"namespace,omitzero"`
+	Queue            string      `json:"queue,omitzero"`
+	ID               string      `json:"id,omitzero"`
+	Kind             string      `json:"kind,omitzero"`
+	Payload          []byte      `json:"payload,omitzero"`
+	ContentType      string      `json:"content_type,omitzero"`
+	Priority         int         `json:"priority,omitzero"`
+	NotBeforeMs      Time        `json:"not_before_ms,omitzero"`
+	LeaseMs          Duration    `json:"lease_ms,omitzero"`
+	MaxAttempts      int         `json:"max_attempts,omitzero"`
+	State            Enum        `json:"state,omitzero"`
+	Attempts         int         `json:"attempts,omitzero"`
+	LeaseExpirations int         `json:"lease_expirations,omitzero"`
+	CreatedMs        Time        `json:"created_ms,omitzero"`
+	FinishedMs       Time        `json:"finished_ms,omitzero"`
+	LeaseToken       uint64      `json:"lease_token,omitzero,string"`
+	Result           []byte      `json:"result,omitzero"`
+	Error            string      `json:"error,omitzero"`
+	PayloadBytes     uint64      `json:"payload_bytes,omitzero"`
+	Revision         uint64      `json:"revision,omitzero,string"`
+	Group            string      `json:"group,omitzero"`
+	Parent           string      `json:"parent,omitzero"`
+	Children         int         `json:"children,omitzero"`
+	ChildrenFailed   int         `json:"children_failed,omitzero"`
+	WaitsFor         Enum        `json:"waits_for,omitzero"`
+	WaitsUntilMs     Time        `json:"waits_until_ms,omitzero"`
+	Errors           []TaskError `json:"errors,omitzero"`
+	Worker           string      `json:"worker,omitzero"`
+	Progress         string      `json:"progress,omitzero"`
+	Labels           []string    `json:"labels,omitzero"`
+	TimeoutMs        Duration    `json:"timeout_ms,omitzero"`
+	ExpiresMs        Time        `json:"expires_ms,omitzero"`
+	NeedsSuccess     bool        `json:"needs_success,omitzero"`
+	StartedMs        Time        `json:"started_ms,omitzero"`
+	LastWorker       string      `json:"last_worker,omitzero"`
+	NamespaceFull    bool        `json:"namespace_full,omitzero"`
+	Cleanup          bool        `json:"cleanup,omitzero"`
+	WaitsWith        string      `json:"waits_with,omitzero"`
+	Step             bool        `json:"step,omitzero"`
+	UnhandledMs      *Duration   `json:"unhandled_ms,omitzero"`
+	Traceparent      string      `json:"traceparent,omitzero"`
+	Tracestate       string      `json:"tracestate,omitzero"`
 }
 
 type TaskError struct {
@@ -328,8 +316,8 @@ type ItemError struct {
 type ClaimRequest struct {
 	Namespace string   `json:"namespace,omitzero"`
 	Queues    []string `json:"queues,omitzero"`
-	TasksMax  int      `json:"tasks_max,omitzero"`
-	BytesMax  uint64   `json:"bytes_max,omitzero"`
+	MaxTasks  int      `json:"max_tasks,omitzero"`
+	MaxBytes  uint64   `json:"max_bytes,omitzero"`
 	WaitMs    Duration `json:"wait_ms,omitzero"`
 	LeaseMs   Duration `json:"lease_ms,omitzero"`
 	ClaimID   string   `json:"claim_id,omitzero"`
@@ -420,7 +408,8 @@ type CheckedLease struct {
 }
 
 type CheckLeasesResponse struct {
-	Ended []string `json:"ended,omitzero"`
+	Ended  []string `json:"ended,omitzero"`
+	Paused []string `json:"paused,omitzero"`
 }
 
 type RunRequest struct {
@@ -441,16 +430,17 @@ type DeleteRequest struct {
 type Filter struct {
 	Queue            string   `json:"queue,omitzero"`
 	States           []Enum   `json:"states,omitzero"`
-	Kind             string   `json:"kind,omitzero"`
-	FinishedFromMs   Time     `json:"finished_from_ms,omitzero"`
-	FinishedBeforeMs Time     `json:"finished_before_ms,omitzero"`
+	Kind             *string  `json:"kind,omitzero"`
+	FinishedFromMs   *Time    `json:"finished_from_ms,omitzero"`
+	FinishedBeforeMs *Time    `json:"finished_before_ms,omitzero"`
 	Labels           []string `json:"labels,omitzero"`
-	Group            string   `json:"group,omitzero"`
-	Error            string   `json:"error,omitzero"`
-	Fingerprint      string   `json:"fingerprint,omitzero"`
-	SinceMs          Time     `json:"since_ms,omitzero"`
-	BeforeMs         Time     `json:"before_ms,omitzero"`
-	PayloadContains  string   `json:"payload_contains,omitzero"`
+	Group            *string  `json:"group,omitzero"`
+	Error            *string  `json:"error,omitzero"`
+	Fingerprint      *string  `json:"fingerprint,omitzero"`
+	SinceMs          *Time    `json:"since_ms,omitzero"`
+	BeforeMs         *Time    `json:"before_ms,omitzero"`
+	PayloadContains  *string  `json:"payload_contains,omitzero"`
+	All              bool     `json:"all,omitzero"`
 }
 
 type CountRequest struct {
@@ -460,10 +450,13 @@ type CountRequest struct {
 }
 
 type CountResponse struct {
-	Tasks      uint64 `json:"tasks,omitzero"`
-	Unfinished uint64 `json:"unfinished,omitzero"`
-	BeforeMs   Time   `json:"before_ms,omitzero"`
-	Needed     uint64 `json:"needed,omitzero"`
+	Tasks         uint64 `json:"tasks,omitzero"`
+	Unfinished    uint64 `json:"unfinished,omitzero"`
+	BeforeMs      Time   `json:"before_ms,omitzero"`
+	Needed        uint64 `json:"needed,omitzero"`
+	Revision      uint64 `json:"revision,omitzero,string"`
+	Spared        uint64 `json:"spared,omitzero"`
+	MaxLeaseToken uint64 `json:"max_lease_token,omitzero,string"`
 }
 
 type ListFailuresRequest struct {
@@ -489,11 +482,13 @@ type FailureGroup struct {
 }
 
 type ActRequest struct {
-	Namespace string   `json:"namespace,omitzero"`
-	IDs       []string `json:"ids,omitzero"`
-	Filter    *Filter  `json:"filter,omitzero"`
-	Action    Enum     `json:"action,omitzero"`
-	Workflow  string   `json:"workflow,omitzero"`
+	Namespace     string   `json:"namespace,omitzero"`
+	IDs           []string `json:"ids,omitzero"`
+	Filter        *Filter  `json:"filter,omitzero"`
+	Action        Enum     `json:"action,omitzero"`
+	Workflow      string   `json:"workflow,omitzero"`
+	MaxRevision   *uint64  `json:"max_revision,omitzero,string"`
+	MaxLeaseToken *uint64  `json:"max_lease_token,omitzero,string"`
 }
 
 type ActResponse struct {
@@ -526,14 +521,14 @@ type ListRequest struct {
 	View            Enum     `json:"view,omitzero"`
 	MinRevision     *uint64  `json:"min_revision,omitzero,string"`
 	Labels          []string `json:"labels,omitzero"`
-	Kind            string   `json:"kind,omitzero"`
-	Group           string   `json:"group,omitzero"`
-	Error           string   `json:"error,omitzero"`
-	Fingerprint     string   `json:"fingerprint,omitzero"`
-	SinceMs         Time     `json:"since_ms,omitzero"`
-	BeforeMs        Time     `json:"before_ms,omitzero"`
+	Kind            *string  `json:"kind,omitzero"`
+	Group           *string  `json:"group,omitzero"`
+	Error           *string  `json:"error,omitzero"`
+	Fingerprint     *string  `json:"fingerprint,omitzero"`
+	SinceMs         *Time    `json:"since_ms,omitzero"`
+	BeforeMs        *Time    `json:"before_ms,omitzero"`
 	NewestFirst     bool     `json:"newest_first,omitzero"`
-	PayloadContains string   `json:"payload_contains,omitzero"`
+	PayloadContains *string  `json:"payload_contains,omitzero"`
 }
 
 type ListResponse struct {
@@ -562,6 +557,7 @@ type Workflow struct {
 	Status        Enum        `json:"status,omitzero"`
 	FailingStep   string      `json:"failing_step,omitzero"`
 	FailingError  string      `json:"failing_error,omitzero"`
+	Revision      uint64      `json:"revision,omitzero,string"`
 }
 
 type ListWorkflowsRequest struct {
@@ -602,22 +598,22 @@ type QueueStatsRequest struct {
 }
 
 type QueueStatsResponse struct {
-	Scheduled         uint64   `json:"scheduled,omitzero"`
-	Available         uint64   `json:"available,omitzero"`
-	Running           uint64   `json:"running,omitzero"`
-	Retryable         uint64   `json:"retryable,omitzero"`
-	Completed         uint64   `json:"completed,omitzero"`
-	Discarded         uint64   `json:"discarded,omitzero"`
-	CreatedTotal      uint64   `json:"created_total,omitzero"`
-	CompletedTotal    uint64   `json:"completed_total,omitzero"`
-	FailedTotal       uint64   `json:"failed_total,omitzero"`
-	AbandonedTotal    uint64   `json:"abandoned_total,omitzero"`
-	DiscardedTotal    uint64   `json:"discarded_total,omitzero"`
-	PayloadBytes      uint64   `json:"payload_bytes,omitzero"`
-	OldestAvailableMs Duration `json:"oldest_available_ms,omitzero"`
-	Cancelled         uint64   `json:"cancelled,omitzero"`
-	Pending           uint64   `json:"pending,omitzero"`
-	UnfinishedBytes   uint64   `json:"unfinished_bytes,omitzero"`
+	Scheduled             uint64   `json:"scheduled,omitzero"`
+	Available             uint64   `json:"available,omitzero"`
+	Running               uint64   `json:"running,omitzero"`
+	Retryable             uint64   `json:"retryable,omitzero"`
+	Completed             uint64   `json:"completed,omitzero"`
+	Discarded             uint64   `json:"discarded,omitzero"`
+	CreatedTotal          uint64   `json:"created_total,omitzero"`
+	CompletedTotal        uint64   `json:"completed_total,omitzero"`
+	FailedTotal           uint64   `json:"failed_total,omitzero"`
+	LeaseExpirationsTotal uint64   `json:"lease_expirations_total,omitzero"`
+	DiscardedTotal        uint64   `json:"discarded_total,omitzero"`
+	PayloadBytes          uint64   `json:"payload_bytes,omitzero"`
+	OldestAvailableMs     Duration `json:"oldest_available_ms,omitzero"`
+	Cancelled             uint64   `json:"cancelled,omitzero"`
+	Pending               uint64   `json:"pending,omitzero"`
+	UnfinishedBytes       uint64   `json:"unfinished_bytes,omitzero"`
 }
 
 type ListQueuesRequest struct {
@@ -635,15 +631,15 @@ type ListQueuesResponse struct {
 }
 
 type ListedQueue struct {
-	Namespace string              `json:"namespace,omitzero"`
-	Queue     string              `json:"queue,omitzero"`
-	Stats     *QueueStatsResponse `json:"stats,omitzero"`
-	Recent    []QueueSample       `json:"recent,omitzero"`
-	Paused    bool                `json:"paused,omitzero"`
-	HasRules  bool                `json:"has_rules,omitzero"`
-	MaxLength uint64              `json:"max_length,omitzero"`
-	MaxBytes  uint64              `json:"max_bytes,omitzero"`
-	NoWorker  bool                `json:"no_worker,omitzero"`
+	Namespace   string              `json:"namespace,omitzero"`
+	Queue       string              `json:"queue,omitzero"`
+	Stats       *QueueStatsResponse `json:"stats,omitzero"`
+	Recent      []QueueSample       `json:"recent,omitzero"`
+	Paused      bool                `json:"paused,omitzero"`
+	HasSettings bool                `json:"has_settings,omitzero"`
+	MaxLength   uint64              `json:"max_length,omitzero"`
+	MaxBytes    uint64              `json:"max_bytes,omitzero"`
+	NoWorker    bool                `json:"no_worker,omitzero"`
 }
 
 type QueueSample struct {
@@ -774,10 +770,10 @@ type Add struct {
 }
 
 type Acquire struct {
-	Key     string   `json:"key,omitzero"`
-	Holder  string   `json:"holder,omitzero"`
-	LeaseMs Duration `json:"lease_ms,omitzero"`
-	Drop    bool     `json:"drop,omitzero"`
+	Key       string   `json:"key,omitzero"`
+	Holder    string   `json:"holder,omitzero"`
+	LeaseMs   Duration `json:"lease_ms,omitzero"`
+	Ephemeral bool     `json:"ephemeral,omitzero"`
 }
 
 type CreateTask struct {
@@ -820,13 +816,13 @@ type GetRecordRequest struct {
 }
 
 type PutRecordRequest struct {
-	Namespace  string   `json:"namespace,omitzero"`
-	Key        string   `json:"key,omitzero"`
-	Value      []byte   `json:"value,omitzero"`
-	TTLMs      Duration `json:"ttl_ms,omitzero"`
-	LeaseToken uint64   `json:"lease_token,omitzero,string"`
-	IfRevision *uint64  `json:"if_revision,omitzero,string"`
-	RequestID  string   `json:"request_id,omitzero"`
+	Namespace  string    `json:"namespace,omitzero"`
+	Key        string    `json:"key,omitzero"`
+	Value      []byte    `json:"value,omitzero"`
+	TTLMs      *Duration `json:"ttl_ms,omitzero"`
+	LeaseToken uint64    `json:"lease_token,omitzero,string"`
+	IfRevision *uint64   `json:"if_revision,omitzero,string"`
+	RequestID  string    `json:"request_id,omitzero"`
 }
 
 type DeleteRecordRequest struct {
@@ -846,7 +842,7 @@ type AcquireRecordRequest struct {
 	Key       string   `json:"key,omitzero"`
 	Holder    string   `json:"holder,omitzero"`
 	LeaseMs   Duration `json:"lease_ms,omitzero"`
-	Drop      bool     `json:"drop,omitzero"`
+	Ephemeral bool     `json:"ephemeral,omitzero"`
 	WaitMs    Duration `json:"wait_ms,omitzero"`
 	RequestID string   `json:"request_id,omitzero"`
 }
@@ -876,30 +872,30 @@ type WriteResult struct {
 	Error   *ItemError     `json:"error,omitzero"`
 }
 
-type QueueRules struct {
-	AttemptsMax      int      `json:"attempts_max,omitzero"`
-	CrashesMax       int      `json:"crashes_max,omitzero"`
-	RetryMsFirst     Duration `json:"retry_ms_first,omitzero"`
-	RetryMsMax       Duration `json:"retry_ms_max,omitzero"`
-	RunningMax       int      `json:"running_max,omitzero"`
-	GroupRunningMax  int      `json:"group_running_max,omitzero"`
-	StartsMax        int      `json:"starts_max,omitzero"`
-	StartsPerMs      Duration `json:"starts_per_ms,omitzero"`
-	KeepMs           Duration `json:"keep_ms,omitzero"`
-	KeepTasks        uint64   `json:"keep_tasks,omitzero"`
-	Ordered          bool     `json:"ordered,omitzero"`
-	MaxLength        uint64   `json:"max_length,omitzero"`
-	MaxBytes         uint64   `json:"max_bytes,omitzero"`
-	GroupStartsMax   int      `json:"group_starts_max,omitzero"`
-	GroupStartsPerMs Duration `json:"group_starts_per_ms,omitzero"`
-	KeepPayloads     bool     `json:"keep_payloads,omitzero"`
+type QueueSettings struct {
+	MaxAttempts         int      `json:"max_attempts,omitzero"`
+	MaxLeaseExpirations int      `json:"max_lease_expirations,omitzero"`
+	BackoffInitialMs    Duration `json:"backoff_initial_ms,omitzero"`
+	BackoffMaxMs        Duration `json:"backoff_max_ms,omitzero"`
+	MaxConcurrency      int      `json:"max_concurrency,omitzero"`
+	MaxGroupConcurrency int      `json:"max_group_concurrency,omitzero"`
+	RateLimit           int      `json:"rate_limit,omitzero"`
+	RatePeriodMs        Duration `json:"rate_period_ms,omitzero"`
+	RetentionMs         Duration `json:"retention_ms,omitzero"`
+	RetentionCount      uint64   `json:"retention_count,omitzero"`
+	Ordered             bool     `json:"ordered,omitzero"`
+	MaxLength           uint64   `json:"max_length,omitzero"`
+	MaxBytes            uint64   `json:"max_bytes,omitzero"`
+	GroupRateLimit      int      `json:"group_rate_limit,omitzero"`
+	GroupRatePeriodMs   Duration `json:"group_rate_period_ms,omitzero"`
+	KeepPayloads        bool     `json:"keep_payloads,omitzero"`
 }
 
 type Queue struct {
 	Namespace string              `json:"namespace,omitzero"`
 	Queue     string              `json:"queue,omitzero"`
 	Paused    bool                `json:"paused,omitzero"`
-	Rules     *QueueRules         `json:"rules,omitzero"`
+	Settings  *QueueSettings      `json:"settings,omitzero"`
 	Stats     *QueueStatsResponse `json:"stats,omitzero"`
 }
 
@@ -909,9 +905,16 @@ type GetQueueRequest struct {
 }
 
 type SetQueueRequest struct {
-	Namespace string      `json:"namespace,omitzero"`
-	Queue     string      `json:"queue,omitzero"`
-	Rules     *QueueRules `json:"rules,omitzero"`
+	Namespace string         `json:"namespace,omitzero"`
+	Queue     string         `json:"queue,omitzero"`
+	Settings  *QueueSettings `json:"settings,omitzero"`
+}
+
+type UpdateQueueRequest struct {
+	Namespace string         `json:"namespace,omitzero"`
+	Queue     string         `json:"queue,omitzero"`
+	Settings  *QueueSettings `json:"settings,omitzero"`
+	Reset     []string       `json:"reset,omitzero"`
 }
 
 type PauseQueueRequest struct {
@@ -930,31 +933,31 @@ type DeleteQueueRequest struct {
 	WithTasks bool   `json:"with_tasks,omitzero"`
 }
 
-type GroupLimits struct {
-	RunningMax  int      `json:"running_max,omitzero"`
-	StartsMax   int      `json:"starts_max,omitzero"`
-	StartsPerMs Duration `json:"starts_per_ms,omitzero"`
+type GroupSettings struct {
+	MaxConcurrency int      `json:"max_concurrency,omitzero"`
+	RateLimit      int      `json:"rate_limit,omitzero"`
+	RatePeriodMs   Duration `json:"rate_period_ms,omitzero"`
 }
 
 type Group struct {
-	Group         string       `json:"group,omitzero"`
-	Limits        *GroupLimits `json:"limits,omitzero"`
-	Paused        bool         `json:"paused,omitzero"`
-	PausedUntilMs Time         `json:"paused_until_ms,omitzero"`
-	Unfinished    uint64       `json:"unfinished,omitzero"`
-	Available     uint64       `json:"available,omitzero"`
-	Running       uint64       `json:"running,omitzero"`
-	WaitsFor      Enum         `json:"waits_for,omitzero"`
-	WaitsUntilMs  Time         `json:"waits_until_ms,omitzero"`
+	Group         string         `json:"group,omitzero"`
+	Settings      *GroupSettings `json:"settings,omitzero"`
+	Paused        bool           `json:"paused,omitzero"`
+	PausedUntilMs Time           `json:"paused_until_ms,omitzero"`
+	Unfinished    uint64         `json:"unfinished,omitzero"`
+	Available     uint64         `json:"available,omitzero"`
+	Running       uint64         `json:"running,omitzero"`
+	WaitsFor      Enum           `json:"waits_for,omitzero"`
+	WaitsUntilMs  Time           `json:"waits_until_ms,omitzero"`
 }
 
 type ListGroupsRequest struct {
-	Namespace  string `json:"namespace,omitzero"`
-	Queue      string `json:"queue,omitzero"`
-	Group      string `json:"group,omitzero"`
-	Overridden bool   `json:"overridden,omitzero"`
-	PageSize   int    `json:"page_size,omitzero"`
-	PageToken  string `json:"page_token,omitzero"`
+	Namespace  string  `json:"namespace,omitzero"`
+	Queue      string  `json:"queue,omitzero"`
+	Group      *string `json:"group,omitzero"`
+	Overridden bool    `json:"overridden,omitzero"`
+	PageSize   int     `json:"page_size,omitzero"`
+	PageToken  string  `json:"page_token,omitzero"`
 }
 
 type ListGroupsResponse struct {
@@ -964,10 +967,18 @@ type ListGroupsResponse struct {
 }
 
 type SetGroupRequest struct {
-	Namespace string       `json:"namespace,omitzero"`
-	Queue     string       `json:"queue,omitzero"`
-	Group     string       `json:"group,omitzero"`
-	Limits    *GroupLimits `json:"limits,omitzero"`
+	Namespace string         `json:"namespace,omitzero"`
+	Queue     string         `json:"queue,omitzero"`
+	Group     string         `json:"group,omitzero"`
+	Settings  *GroupSettings `json:"settings,omitzero"`
+}
+
+type UpdateGroupRequest struct {
+	Namespace string         `json:"namespace,omitzero"`
+	Queue     string         `json:"queue,omitzero"`
+	Group     string         `json:"group,omitzero"`
+	Settings  *GroupSettings `json:"settings,omitzero"`
+	Reset     []string       `json:"reset,omitzero"`
 }
 
 type PauseGroupRequest struct {
@@ -1042,8 +1053,18 @@ type SetScheduleRequest struct {
 	TimeZone  string   `json:"time_zone,omitzero"`
 	EveryMs   Duration `json:"every_ms,omitzero"`
 	Task      *NewTask `json:"task,omitzero"`
-	Paused    bool     `json:"paused,omitzero"`
+	Paused    *bool    `json:"paused,omitzero"`
 	PausedBy  string   `json:"paused_by,omitzero"`
+}
+
+type PauseScheduleRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Name      string `json:"name,omitzero"`
+}
+
+type ResumeScheduleRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Name      string `json:"name,omitzero"`
 }
 
 type DeleteScheduleRequest struct {

@@ -4,26 +4,22 @@ First the app calls `follow` after each write to its old tables. Then `copy_all`
 Once `differences` finds none, the app switches to the records.
 """
 
-from __future__ import annotations
-
 import json
+import sqlite3
 import time
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple, Protocol
 
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Iterable, Mapping
+from redis import Redis
 
-    from redis import Redis
-
-    from taskstore import Store
+from taskstore import Store
 
 
 class Row(NamedTuple):
-    """A row and its remaining TTL in seconds. 0 means no expiry."""
+    """A row and its remaining TTL in seconds. None means no expiry."""
 
     value: Mapping[str, Any]
-    left: float = 0
+    left: float | None = None
 
 
 class Tables(Protocol):
@@ -51,7 +47,7 @@ class RedisTables:
         """Return a row."""
         key = f"{table}:{row_id}"
         value, left_ms = self._client.pipeline().get(key).pttl(key).execute()
-        return None if value is None else Row(json.loads(value), max(left_ms, 0) / 1_000)
+        return None if value is None else Row(json.loads(value), None if left_ms < 0 else left_ms / 1_000)
 
 
 class SqliteTables:
@@ -75,7 +71,9 @@ class SqliteTables:
             return None
         row = dict(zip((column[0] for column in found.description), values, strict=True))
         end = row.get("expires_at")
-        left = end - time.time() if end else 0
+        if not end:
+            return Row(row)
+        left = end - time.time()
         return None if left < 0 else Row(row, left)
 
 
@@ -111,4 +109,4 @@ def differences(old: Tables, store: Store, table: str) -> list[str]:
 
 def _copied(store: Store, table: str) -> dict[str, Any]:
     prefix = f"{table}/"
-    return {record.key.removeprefix(prefix): record.json for record in store.records(prefix, limit=None)}
+    return {record.key.removeprefix(prefix): record.json for record in store.records(prefix)}

@@ -21,18 +21,15 @@ spec:
         - name: worker
           image: registry.example.com/team/reports:1
           command: [python, worker.py]
-          env:
-            - {name: TASKSTORE_ENDPOINTS, value: "demo:7400"}
-            - {name: TASKSTORE_CA_FILE, value: /etc/taskstore/ca.crt}
           volumeMounts:
-            - {name: taskstore-ca, mountPath: /etc/taskstore, readOnly: true}
+            - {name: taskstore, mountPath: /var/run/secrets/taskstore, readOnly: true}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
       volumes:
-        # The operator updates this ConfigMap, and the client reloads it for every connection.
-        - name: taskstore-ca
-          configMap: {name: demo-ca}
+        # The client finds the store's address, CA and token here.
+        - name: taskstore
+          secret: {secretName: demo-credentials}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -56,17 +53,14 @@ spec:
           command: [gunicorn, --bind=0.0.0.0:8000, --threads=8, --worker-tmp-dir=/dev/shm, "web:app"]
           ports:
             - containerPort: 8000
-          env:
-            - {name: TASKSTORE_ENDPOINTS, value: "demo:7400"}
-            - {name: TASKSTORE_CA_FILE, value: /etc/taskstore/ca.crt}
           volumeMounts:
-            - {name: taskstore-ca, mountPath: /etc/taskstore, readOnly: true}
+            - {name: taskstore, mountPath: /var/run/secrets/taskstore, readOnly: true}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
       volumes:
-        - name: taskstore-ca
-          configMap: {name: demo-ca}
+        - name: taskstore
+          secret: {secretName: demo-credentials}
 ---
 apiVersion: v1
 kind: Service

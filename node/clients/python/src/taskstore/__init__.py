@@ -16,10 +16,10 @@ if __name__ == "__main__":
 ```
 """
 
-from .client.groups import Group, GroupLimits
+from .client.groups import Group, GroupSettings
 from .client.locks import AsyncLock, Lock
 from .client.namespaces import ListedNamespace, NamespaceUsage
-from .client.queues import ListedQueue, Queue, QueueRules, QueueSettings, QueueStats
+from .client.queues import ListedQueue, Queue, QueueSettings, QueueStats
 from .client.records import (
     Acquire,
     Add,
@@ -36,9 +36,11 @@ from .client.records import (
 )
 from .client.schedules import Schedule
 from .client.store import AsyncStore, Store
+from .client.tasks import CheckedLeases
 from .client.typed_queue import TypedQueue
 from .client.workflows import ListedWorkflow, Steps, Workflow, chain, step
 from .errors import (
+    ApiVersionError,
     BatchError,
     ConflictError,
     DuplicateError,
@@ -58,10 +60,12 @@ from .worker import Worker
 __all__ = [
     "Acquire",
     "Add",
+    "ApiVersionError",
     "AsyncLock",
     "AsyncStore",
     "BatchError",
     "Change",
+    "CheckedLeases",
     "Complete",
     "ConflictError",
     "Create",
@@ -71,7 +75,7 @@ __all__ = [
     "FailedAttempt",
     "Failure",
     "Group",
-    "GroupLimits",
+    "GroupSettings",
     "Lease",
     "LeaseLostError",
     "ListedNamespace",
@@ -85,7 +89,6 @@ __all__ = [
     "Position",
     "Put",
     "Queue",
-    "QueueRules",
     "QueueSettings",
     "QueueStats",
     "Record",

@@ -4,21 +4,16 @@ The store's clock stays real, because other clients compute delays and ids from 
 after reading all timers, so a timer that is new to this clock was set after the previous skip.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+from collections.abc import Collection
+from datetime import datetime
+from typing import Literal, NamedTuple
 
 from . import clock
+from .client.store import Store
+from .task import Task
 from .v1 import ACT_IDS_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-    from datetime import datetime
-
-    from .client.store import Store
-    from .task import Task
 
 TOGETHER_SECONDS = 0.1
 """Timers that are this close end together. One this close to now ends by itself."""
@@ -37,11 +32,12 @@ REASONS = {
     "QUEUE_LIMIT": "a concurrency limit",
     "GROUP_LIMIT": "a concurrency limit",
     "RATE": "a rate limit",
+    "ISOLATION": "crash isolation",
     "TURN": "the tasks ahead",
 }
 
 
-_Kind: TypeAlias = Literal["delay", "retry", "pause", "ttl"]
+type _Kind = Literal["delay", "retry", "pause", "ttl"]
 
 
 class _Counts(NamedTuple):
@@ -116,7 +112,7 @@ class DevClock:
         """Read the counts, and return whether they have changed."""
         counts = {}
         # One read for all queues, because a handler may create a task in another.
-        for queue in self._store.queues(limit=None):
+        for queue in self._store.queues():
             stats = queue.stats
             running, available = stats["running"], stats["available"]
             unfinished = running + available + stats["scheduled"] + stats["retryable"] + stats["pending"]
@@ -127,7 +123,7 @@ class DevClock:
         return True
 
     def _unfinished(self, queue: str) -> list[Task]:
-        return self._store.tasks(queue, states=UNFINISHED, limit=None)
+        return self._store.tasks(queue, states=UNFINISHED)
 
     def _timers_if_idle(self, queues: Collection[str], *, ignore_running: bool) -> list[_Timer] | None:
         """Return the store's timers in order, or None if a task of the queues can run without a skip."""
@@ -149,11 +145,11 @@ class DevClock:
                 elif task.state == "PENDING" and task.not_before:
                     # A step's delay counts from its creation, but it also waits for the steps before it.
                     self._timer("delay", queue, task.id, task.not_before)
-            groups = self._store.groups(queue, overridden=True, limit=None)
+            groups = self._store.groups(queue, overridden=True)
             timers += [
                 self._timer("pause", queue, one.name, one.paused_until) for one in groups if one.paused_until
             ]
-        records = [record for record in self._store.records(limit=None) if not record.lease_token]
+        records = [record for record in self._store.records() if not record.lease_token]
         timers += [self._timer("ttl", "", record.key, record.expires) for record in records if record.expires]
         return None if self._read_counts() else sorted(timers, key=lambda timer: timer.due)
 

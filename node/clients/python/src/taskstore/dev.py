@@ -1,7 +1,5 @@
 """A real store for an application's tests."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import os
@@ -9,20 +7,17 @@ import shutil
 import subprocess
 import sysconfig
 import time
+from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import clock
 from ._dev_clock import DevClock
 from .client.store import Store
 from .protocol.wire import Seconds, milliseconds
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from .worker import Worker
+from .worker import Worker
 
 __all__ = ["DevStore"]
 

@@ -1,16 +1,11 @@
 """Exceptions. Each `StoreError` carries a reason from the store's error table."""
 
-from __future__ import annotations
+from collections.abc import Mapping, Sequence
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
-
-from .protocol.names import in_given_names, in_option_terms
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from .client.records import Record
-    from .task import Task
+from .protocol.field_errors import in_option_terms
+from .task import Task
+lazy from .client.records import Record
 
 
 class StoreError(Exception):
@@ -76,8 +71,15 @@ class StoreFullError(StoreError):
     """
 
 
+class ApiVersionError(StoreError):
+    """The store does not serve this library's version of the API. The request had no effect.
+
+    During a rolling update, only some members respond this way, so a worker keeps trying.
+    """
+
+
 class BatchError(Exception):
-    """Some items of a batch were rejected. The others succeeded.
+    """Some or all items of a batch were rejected. The others succeeded.
 
     `results` has each item's result or `StoreError`, in order.
     """
@@ -95,16 +97,6 @@ class BatchError(Exception):
         return f"{len(self.errors)} of {len(self.results)} items were rejected; first error: {self.errors[0]}"
 
 
-class FullBatchError(BatchError, StoreFullError):
-    """No task of a batch was created, for lack of space. It can be caught as either base class."""
-
-    def __init__(self, results: Sequence[Any]) -> None:
-        first = results[0]
-        StoreFullError.__init__(self, first.reason, first.detail, first.facts)
-        self.args = (results,)
-        self.results = results
-
-
 class TaskFailedError(Exception):
     """The task was discarded (dead-lettered) or cancelled, so it has no result. `task` is its final state."""
 
@@ -116,6 +108,7 @@ class TaskFailedError(Exception):
         return f"task {self.task.id} is {self.task.state}: {self.task.error or 'no error text'}"
 
 
+STORE_IS_OLDER = "the store is older than this client library and must be upgraded"
 ERROR_CLASSES: dict[str, type[StoreError]] = {
     "DISK_HIGH_WATER": StoreFullError,
     "DUPLICATE": DuplicateError,
@@ -138,12 +131,9 @@ ERROR_CLASSES: dict[str, type[StoreError]] = {
 def error_for(reason: str, detail: str, facts: Mapping[str, object] | None = None) -> StoreError:
     """Return the exception for a reason."""
     if reason == "INVALID_FIELD":
+        if facts and facts.get("field") == "api_version":
+            # A store of version 1 does not know the parameter. A later one explains the mismatch itself.
+            is_unknown = "is not a parameter" in detail
+            return ApiVersionError(reason, STORE_IS_OLDER if is_unknown else detail, facts)
         detail = in_option_terms(detail)
     return ERROR_CLASSES.get(reason, StoreError)(reason, detail, facts)
-
-
-def name_given_options(error: StoreError, given: Iterable[str]) -> None:
-    """Make an error call each option what the caller called it."""
-    if error.reason == "INVALID_FIELD":
-        error.detail = in_given_names(error.detail, given)
-        error.args = (error.reason, error.detail, *error.args[2:])

@@ -1,29 +1,25 @@
 """What a recording store holds, and how it responds to requests. See `testing`."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from typing import Any
 from urllib.parse import unquote
 
-from .errors import ScheduleNotFoundError, TaskNotFoundError, error_for
-from .protocol.messages import GroupLimits, QueueRules, QueueStats
-from .protocol.names import earlier_name
+from .client.workflows import STEP_FLAGS
+from .errors import DuplicateError, ScheduleNotFoundError, StoreError, TaskNotFoundError, error_for
+from .protocol.messages import GroupSettings, QueueSettings, QueueStats
 from .protocol.validation import check_task, invalid
-from .protocol.wire import to_base64, to_fields
+from .protocol.wire import to_base64, to_fields, with_start_time
 from .task import FINISHED, Complete, Failure, Outcome, Task
-from .transport.retry import Response
+from .transport.retry import Attempt, Response
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from .transport.retry import Attempt
-
-Body = dict[str, Any]
+type Body = dict[str, Any]
 STOPPED = "the workflow stopped: step {} did not complete"
 FAILING_ERROR_BYTES_MAX = 256
+COMPARED = ("queue", "kind", "payload", "content_type", "priority", "lease_ms", "parent", "unique_key")
+"""A repeated create must match the first in these fields."""
 
 
 class Recording:
@@ -31,16 +27,19 @@ class Recording:
 
     def __init__(self) -> None:
         self.created: list[Task] = []
-        self._tasks: list[Body] = []
+        self._tasks: dict[str, Body] = {}
         self._schedules: dict[str, Body] = {}
-        self._settings: dict[str, Body] = {}
+        self._settings: dict[tuple[str, str], Body] = {}
+        """By queue and group. The queue's own have no group."""
 
     def respond(self, attempt: Attempt) -> Response:
         """Run a request, or raise `NotImplementedError` if it needs a store."""
         try:
             return Response(200, {}, json.dumps(self._run(attempt)).encode())
-        except (TaskNotFoundError, ScheduleNotFoundError) as error:
-            return Response(404, {}, json.dumps({"reason": error.reason, "detail": error.detail}).encode())
+        except (TaskNotFoundError, ScheduleNotFoundError, DuplicateError) as error:
+            # An operation may handle these, so they must arrive as responses.
+            problem = {"reason": error.reason, "detail": error.detail, **error.facts}
+            return Response(400, {}, json.dumps(problem).encode())
 
     def _run(self, attempt: Attempt) -> Body:
         path, _, query = attempt.path.partition("?")
@@ -51,7 +50,7 @@ class Recording:
             case "POST", "queues", "/tasks":
                 body = self._create(name, request)
             case "POST", "queues", "/tasks:batch":
-                body = {"results": [{"created": self._create(name, task)} for task in request["tasks"]]}
+                body = {"results": self._create_batch(name, request["tasks"])}
             case "POST", "records", ":write":
                 body = self._write(request)
             case "GET", "tasks", "":
@@ -60,29 +59,35 @@ class Recording:
                 body = self._workflow(self._find(name), only_children="children=true" in query)
             case "GET" | "PUT", "schedules", "":
                 body = self._schedule(name, request)
-            case "GET" | "PUT", "queues", "":
-                body = self._queue(name, request)
-            case "POST", "queues", "/groups:set":
-                body = {**request, "limits": _with_defaults(GroupLimits, request["limits"])}
+            case "POST", "schedules", ":pause" | ":resume":
+                body = self._schedule(name, {**self._schedule(name, {}), "paused": rest == ":pause"})
+            case "GET" | "PATCH", "queues", "":
+                stats = dict.fromkeys(QueueStats.__annotations__, 0)
+                settings = self._update(name, "", request)
+                body = {"queue": name, "paused": False, "settings": settings, "stats": stats}
+            case "POST", "queues", "/groups:update":
+                body = {**request, "settings": self._update(name, request["group"], request["settings"])}
             case _:
                 raise NotImplementedError(f"{attempt.method} {path} needs a store, such as `taskstore dev`")
         return body
 
     def runnable(self) -> Iterator[Task]:
         """Yield each unfinished task once its children have finished. It must be settled before the next."""
-        while task := next(filter(self._is_ready, self._tasks), None):
+        while task := next(filter(self._is_ready, self._tasks.values()), None):
             failed = self._failures(task)
             if failed and task.get("needs_success"):
                 cause = failed[0]
                 error = cause["error"] if cause["state"] == "CANCELLED" else STOPPED.format(cause["id"])
                 task.update(state="CANCELLED", error=error)
             else:
-                task["children_failed"] = len(failed)
+                task.update(state="RUNNING", children_failed=len(failed))
                 yield Task.read(task)
 
     def settle(self, task_id: str, outcome: Outcome) -> None:
         """Finish the task that is running, unless its handler already has."""
-        task = next((one for one in self._tasks if one["id"] == task_id and self._is_ready(one)), {})
+        task = self._tasks.get(task_id)
+        if not task or not self._is_ready(task):
+            return
         if isinstance(outcome, Complete):
             task.update(state="COMPLETED", result=to_base64(outcome.result))
         else:
@@ -90,11 +95,40 @@ class Recording:
                 state="DISCARDED", error=outcome.error if isinstance(outcome, Failure) else "released"
             )
 
-    def _create(self, queue: str, task: Body) -> Body:
-        check_task(queue, task, len(b64decode(task["payload"])))
-        self.created.append(Task.read({**task, "queue": queue}))
-        self._tasks.append({**task, "queue": queue, "state": "AVAILABLE"})
-        return {"id": task["id"], "revision": len(self.created), "existed": False}
+    def _create(self, queue: str, request: Body) -> Body:
+        task = _checked(queue, request)
+        if found := self._tasks.get(task["id"]):
+            if not _is_repeat(task, found, has_delay=bool(request.get("delay_ms"))):
+                raise _duplicate(found)
+            if found["state"] in {"DISCARDED", "CANCELLED"} and not found.get("is_replaced"):
+                raise error_for(f"TASK_{found['state']}", f"task {found['id']} exists, and has ended")
+        elif (found := self._key_holder(task)) and _replaces(task, found):
+            found.update(state="CANCELLED", error="", is_replaced=True)
+            found = None
+        if not found:
+            self.created.append(Task.read(task))
+            self._tasks[task["id"]] = {**task, "state": "AVAILABLE"}
+        return {"id": (found or task)["id"], "revision": len(self._tasks), "existed": bool(found)}
+
+    def _create_batch(self, queue: str, requests: list[Body]) -> list[Body]:
+        for request in requests:
+            _checked(queue, request)
+        results: list[Body] = []
+        for request in requests:
+            try:
+                results.append({"created": self._create(queue, request)})
+            except StoreError as error:
+                results.append({"error": {"reason": error.reason, "message": error.detail}})
+        return results
+
+    def _key_holder(self, task: Body) -> Body | None:
+        """Return the unfinished task that holds a new task's unique key."""
+        if key := task.get("unique_key"):
+            states = {"AVAILABLE", "RUNNING"} if task.get("unique_running") else {"AVAILABLE"}
+            for one in self._tasks.values():
+                if (one["queue"], one.get("unique_key")) == (task["queue"], key) and one["state"] in states:
+                    return one
+        return None
 
     def _write(self, request: Body) -> Body:
         creates = [effect["create"] for effect in request["effects"] if "create" in effect]
@@ -103,35 +137,54 @@ class Recording:
         has_records = any("record" in condition for condition in request["conditions"])
         if has_records or len(creates) + len(completes) < len(request["effects"]):
             raise NotImplementedError("a transaction without a store can only create and complete tasks")
-        for create in creates:
-            check_task(create["queue"], create["task"], len(b64decode(create["task"]["payload"])))
-        for create in creates:
-            self._create(create["queue"], create["task"])
+        tasks = [_checked(create["queue"], create["task"]) for create in creates]
+        is_workflow = any(task.get(flag) for task in tasks for flag in STEP_FLAGS)
+        for task in tasks:
+            if found := self._tasks.get(task["id"]):
+                raise _duplicate(found)
+            if is_workflow and (found := self._key_holder(task)) and not _replaces(task, found):
+                raise _duplicate(found)
+        # A task that completes here no longer holds its unique key.
         for complete in completes:
             self.settle(complete["id"], Complete(b64decode(complete["result"])))
-        return {"done": True, "revision": len(self.created), "added": [], "found": []}
+        for create in creates:
+            self._create(create["queue"], create["task"])
+        return {"done": True, "revision": len(self._tasks), "added": [], "found": []}
 
     def _schedule(self, name: str, request: Body) -> Body:
         if request:
+            if request["paused"] is None:
+                request["paused"] = self._schedules.get(name, {}).get("paused", False)
             self._schedules[name] = {**request, "name": name, "next_ms": 0, "last_ms": 0, "last_id": ""}
         if name not in self._schedules:
             raise error_for("SCHEDULE_NOT_FOUND", f"schedule {name} not found")
         return self._schedules[name]
 
-    def _queue(self, name: str, request: Body) -> Body:
-        self._settings[name] = _with_defaults(QueueRules, request or self._settings.get(name, {}))
-        stats = dict.fromkeys(QueueStats.__annotations__, 0)
-        return {"queue": name, "paused": False, "rules": self._settings[name], "stats": stats}
+    def _update(self, queue: str, group: str, patch: Body) -> Body:
+        """Merge a patch into the settings of a queue or group."""
+        hints = (GroupSettings if group else QueueSettings).__annotations__
+        defaults = to_fields({name: False if hint is bool else 0 for name, hint in hints.items()})
+        settings = defaults | self._settings.get((queue, group), {})
+        for field, value in patch.items():
+            if field not in defaults:
+                raise invalid(field, "is not a setting")
+            if value == 0 and defaults[field] is not False:
+                raise invalid(field, "must not be 0; null restores the default")
+            settings[field] = value or defaults[field]
+            if value is None and field.endswith("rate_limit"):
+                period = field.replace("limit", "period_ms")
+                settings[period] = patch.get(period) or 0
+        self._settings[queue, group] = settings
+        return settings
 
     def _find(self, task_id: str) -> Body:
-        for task in self._tasks:
-            if task["id"] == task_id:
-                return task
-        raise error_for("TASK_NOT_FOUND", f"task {task_id} not found")
+        if task_id not in self._tasks:
+            raise error_for("TASK_NOT_FOUND", f"task {task_id} not found")
+        return self._tasks[task_id]
 
     def _children(self, task: Body) -> list[Body]:
         parent = task.get("waits_with") or task["id"]
-        return [child for child in self._tasks if child.get("parent") == parent]
+        return [child for child in self._tasks.values() if child.get("parent") == parent]
 
     def _failures(self, task: Body) -> list[Body]:
         """Return the children that did not complete, and the failures that cleanup steps pass on."""
@@ -157,7 +210,8 @@ class Recording:
         states = {one["state"] for one in steps}
         ended = next((state for state in ("DISCARDED", "CANCELLED") if state in states), "COMPLETED")
         ids = {one["id"] for one in steps}
-        dead = next((one for one in self._tasks if one["id"] in ids and one["state"] == "DISCARDED"), {})
+        discarded = (one for one in self._tasks.values() if one["state"] == "DISCARDED")
+        dead = next((one for one in discarded if one["id"] in ids), {})
         if not states <= FINISHED:
             status = "FAILING" if dead else "RUNNING"
         elif last["state"] != "COMPLETED" or (last.get("cleanup") and self._failures(last)):
@@ -175,8 +229,20 @@ class Recording:
         }
 
 
-def _with_defaults(settings: type, given: Body) -> Body:
-    defaults = to_fields(dict.fromkeys(map(earlier_name, settings.__annotations__), 0))
-    if unknown := given.keys() - defaults.keys():
-        raise invalid(min(unknown), "is not a setting")
-    return defaults | given
+def _checked(queue: str, request: Body) -> Body:
+    """Validate a create, and return its task."""
+    check_task(queue, request, len(b64decode(request["payload"])))
+    return {**with_start_time(request), "queue": queue}
+
+
+def _is_repeat(task: Body, first: Body, *, has_delay: bool) -> bool:
+    compared = [*COMPARED, *task.keys() & {"max_attempts"}, *([] if has_delay else ["not_before_ms"])]
+    return all((first.get(field) or None) == (task.get(field) or None) for field in compared)
+
+
+def _replaces(task: Body, holder: Body) -> bool:
+    return bool(task.get("replace")) and holder["state"] != "RUNNING"
+
+
+def _duplicate(found: Body) -> StoreError:
+    return error_for("DUPLICATE", f"task {found['id']} already exists", {"id": found["id"]})

@@ -1,41 +1,28 @@
 """Tasks, and the outcomes that settle them."""
 
-from __future__ import annotations
-
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, Unpack
 
 from . import clock
 from .protocol.messages import ScheduleOptions as ScheduleOptions
 from .protocol.messages import TaskFields
 from .protocol.messages import TaskOptions as TaskOptions
-from .protocol.names import with_standard_names
 from .protocol.tracing import current_trace_fields
 from .protocol.wire import FailedAttempt as FailedAttempt
 from .protocol.wire import (
     Seconds,
     content_type_of,
     encode,
+    lifetime_ms,
     milliseconds,
     new_id,
     to_base64,
-    to_fields,
+    to_task_fields,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from typing_extensions import TypeVar, Unpack
-
-    from .client.store import AsyncStore, Store
-    from .worker.clients import HandlerClients
-
-    Payload = TypeVar("Payload", default=Any)
-else:
-    from typing import TypeVar
-
-    Payload = TypeVar("Payload")  # A default needs Python 3.13.
+lazy from .client.store import AsyncStore, Store
+lazy from .worker.clients import HandlerClients
 
 ERROR_BYTES_MAX = 4_096
 FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
@@ -44,31 +31,20 @@ FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
 class NewTask:
     """A task to create. Its id is generated here, which makes retries idempotent."""
 
-    option_names: tuple[str, ...] = ()
-    """The options that were given, for error messages."""
-
     def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
         data = encode(payload)
         self.id = options.get("id") or new_id()
         self.parent = options.get("parent", "")
         self.has_id = bool(options.get("id"))
-        self.option_names = tuple(options)
         self.size = len(data)
-        # Send only the given options, because older stores reject unknown fields.
         self.body: dict[str, object] = {
             "content_type": content_type_of(payload),
             **current_trace_fields(),
-            **to_fields(options),
+            **to_task_fields(options),
             "id": self.id,
             "payload": to_base64(data),
         }
-        self.has_start = "not_before_ms" in self.body
-
-
-def option_names(tasks: Iterable[NewTask]) -> Iterator[str]:
-    """Yield the names of the options that were given for these tasks."""
-    for task in tasks:
-        yield from task.option_names
+        self.has_start = bool(self.body.get("not_before_ms") or self.body.get("delay_ms"))
 
 
 class Created(NamedTuple):
@@ -106,9 +82,8 @@ class _WithClients(TaskFields):
         return self._clients
 
 
-@with_standard_names
 @dataclass(slots=True, kw_only=True)
-class Task(_WithClients, Generic[Payload]):
+class Task[Payload = Any](_WithClients):
     """A task. Payload and result are present after a claim, or when requested.
 
     After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) for
@@ -171,7 +146,7 @@ class Failure(Exception):  # noqa: N818
         self.size = len(cut)
         self.retry_after = retry_after
         self.discard = discard
-        self._wait = None if retry_after is None else milliseconds(retry_after)
+        self._wait = None if retry_after is None else max(milliseconds(retry_after), 0)
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:
         """Return this outcome as an item of a settle batch."""
@@ -192,12 +167,11 @@ class Release(Exception):  # noqa: N818
         super().__init__(delay)
         self.delay = delay
         self.pause_group = pause_group
-        self._wait = milliseconds(delay) or None
+        self._wait = lifetime_ms(delay) if pause_group else max(milliseconds(delay), 0) or None
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:
         """Return this outcome as an item of a settle batch."""
-        pause = {"pause_group": True} if self.pause_group else {}  # Older stores reject the field.
-        return {"release": {**lease, "delay_ms": self._wait, **pause}}
+        return {"release": {**lease, "delay_ms": self._wait, "pause_group": self.pause_group}}
 
 
 class Unhandled(Release):
@@ -208,4 +182,4 @@ class Unhandled(Release):
         return super().settle({**lease, "unhandled": True})
 
 
-Outcome: TypeAlias = Complete | Failure | Release
+type Outcome = Complete | Failure | Release

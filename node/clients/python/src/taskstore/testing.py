@@ -1,30 +1,24 @@
 """Helpers for testing handlers and producers without a store."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from .client.base import BaseClient
 from .client.store import AsyncStore, Store
-from .client.workflows import WorkflowOperations
 from .protocol.wire import content_type_of, decode
 from .recording import Recording
 from .task import Complete, NewTask, Outcome, Task
-from .worker import executors
+from .transport.coalescer import BatchKind
+from .transport.retry import Attempt, Flow, Request, Response
+from .worker import Worker, executors
 from .worker.clients import HandlerClients
-
-if TYPE_CHECKING:
-    from .client.records import Create
-    from .transport.coalescer import BatchKind
-    from .transport.retry import Attempt, Flow, Request, Response
-    from .worker import Worker
 
 __all__ = ["AsyncRecordingStore", "RecordingStore", "run_all", "run_all_async", "run_task", "run_task_async"]
 
 
-class _Recorder(WorkflowOperations):
+class _Recorder(BaseClient):
     recording: Recording
 
     @property
@@ -39,16 +33,12 @@ class _Recorder(WorkflowOperations):
     def _coalesce(self, _kind: BatchKind, request: Request) -> Flow[Any]:
         return self._retrier.send(request)
 
-    def _create_once(self, effects: tuple[Create, ...]) -> Flow[None]:
-        if {task.id for _, task in effects}.isdisjoint(task.id for task in self.created):
-            yield from super()._create_once(effects)
-
 
 class RecordingStore(Store, _Recorder):
-    """Validates new tasks, and appends them to `created`. Only a workflow with `exist_ok` is deduplicated.
+    """Validates new tasks, and appends them to `created`. It deduplicates by id and by unique key.
 
     It also reads tasks and workflows, keeps schedules, and runs transactions that create or complete tasks.
-    It accepts queue settings and group limits, but enforces none, and a queue's counts stay 0.
+    It accepts queue settings and group settings, but enforces none, and a queue's counts stay 0.
     """
 
     def __init__(self) -> None:

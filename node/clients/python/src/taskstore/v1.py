@@ -10,6 +10,7 @@ NEW_TASK_UNIQUE_KEY_BYTES_MAX = 128
 NEW_TASK_GROUP_BYTES_MAX = 128
 NEW_TASK_LABELS_MAX = 8
 NEW_TASK_LABELS_BYTES_MAX = 128
+NEW_TASK_DELAY_MS_MAX = 315360000000
 CREATE_BATCH_TASKS_MAX = 1000
 CLAIM_QUEUES_MAX = 128
 CLAIM_TASKS_MAX = 1000
@@ -65,90 +66,64 @@ ACQUIRE_RECORD_LEASE_MS_MAX = 86400000
 ACQUIRE_RECORD_WAIT_MS_MAX = 60000
 ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX = 128
 WRITE_BATCH_WRITES_MAX = 256
-QUEUE_RULES_ATTEMPTS_MAX = 1000
-QUEUE_RULES_CRASHES_MAX = 1000
-QUEUE_RULES_RETRY_MS_FIRST_MAX = 315360000000
-QUEUE_RULES_RETRY_MS_MAX = 315360000000
-QUEUE_RULES_STARTS_MAX = 1000000
-QUEUE_RULES_STARTS_PER_MS_MAX = 86400000
-QUEUE_RULES_KEEP_MS_MAX = 7776000000
-QUEUE_RULES_KEEP_TASKS_MAX = 1000000
-QUEUE_RULES_GROUP_STARTS_MAX = 1000000
-QUEUE_RULES_GROUP_STARTS_PER_MS_MAX = 86400000
-GROUP_LIMITS_STARTS_MAX = 1000000
-GROUP_LIMITS_STARTS_PER_MS_MAX = 86400000
+QUEUE_SETTINGS_ATTEMPTS_MAX = 1000
+QUEUE_SETTINGS_LEASE_EXPIRATIONS_MAX = 1000
+QUEUE_SETTINGS_BACKOFF_INITIAL_MS_MAX = 315360000000
+QUEUE_SETTINGS_BACKOFF_MS_MAX = 315360000000
+QUEUE_SETTINGS_RATE_LIMIT_MAX = 1000000
+QUEUE_SETTINGS_RATE_PERIOD_MS_MAX = 86400000
+QUEUE_SETTINGS_RETENTION_MS_MAX = 7776000000
+QUEUE_SETTINGS_RETENTION_COUNT_MAX = 1000000
+QUEUE_SETTINGS_GROUP_RATE_LIMIT_MAX = 1000000
+QUEUE_SETTINGS_GROUP_RATE_PERIOD_MS_MAX = 86400000
+UPDATE_QUEUE_RESET_MAX = 100
+GROUP_SETTINGS_RATE_LIMIT_MAX = 1000000
+GROUP_SETTINGS_RATE_PERIOD_MS_MAX = 86400000
 LIST_GROUPS_GROUP_BYTES_MAX = 128
 LIST_GROUPS_PAGE_SIZE_MAX = 1000
 SET_GROUP_GROUP_BYTES_MAX = 128
+UPDATE_GROUP_GROUP_BYTES_MAX = 128
+UPDATE_GROUP_RESET_MAX = 100
 PAUSE_GROUP_GROUP_BYTES_MAX = 128
 PAUSE_GROUP_DURATION_MS_MAX = 315360000000
 RESUME_GROUP_GROUP_BYTES_MAX = 128
 LIST_NAMESPACES_PAGE_SIZE_MAX = 1000
 LIST_SCHEDULES_PAGE_SIZE_MAX = 1000
 
-LENGTHS = {
+DURATIONS = {
     "lease": "lease_ms",
-    "run_max": "run_ms_max",
-    "retry_first": "retry_ms_first",
-    "retry_max": "retry_ms_max",
-    "starts_per": "starts_per_ms",
-    "keep": "keep_ms",
-    "group_starts_per": "group_starts_per_ms",
+    "timeout": "timeout_ms",
+    "delay": "delay_ms",
+    "backoff_initial": "backoff_initial_ms",
+    "backoff_max": "backoff_max_ms",
+    "rate_period": "rate_period_ms",
+    "retention": "retention_ms",
+    "group_rate_period": "group_rate_period_ms",
 }
 """Maps each duration option to its protocol field, which is in milliseconds."""
-STARTS = {
-    "start": "not_before_ms",
-    "start_by": "start_by_ms",
+TIMESTAMPS = {
+    "not_before": "not_before_ms",
+    "expires": "expires_ms",
 }
 """Maps each option that takes a time or a delay to its protocol field, which is Unix time in milliseconds."""
-EARLIER_NAMES = {
-    "backoff_initial": "retry_first",
-    "backoff_max": "retry_max",
-    "delay": "start",
-    "expires": "start_by",
-    "group_rate_limit": "group_starts_max",
-    "group_rate_period": "group_starts_per",
-    "lease_expirations": "abandonments",
-    "lease_expirations_total": "abandoned_total",
-    "max_attempts": "attempts_max",
-    "max_concurrency": "running_max",
-    "max_group_concurrency": "group_running_max",
-    "max_lease_expirations": "crashes_max",
-    "not_before": "start",
-    "rate_limit": "starts_max",
-    "rate_period": "starts_per",
-    "retention": "keep",
-    "retention_count": "keep_tasks",
-    "timeout": "run_max",
-}
-"""Maps options and attributes to their earlier names, which `LENGTHS` and `STARTS` use."""
 OPTION_NAMES = {
-    "attempts_max": "max_attempts",
+    "backoff_initial_ms": "backoff_initial",
+    "backoff_max_ms": "backoff_max",
     "before_ms": "before",
-    "bytes_max": "max_bytes",
-    "crashes_max": "max_lease_expirations",
     "delay_ms": "delay",
     "duration_ms": "duration",
     "every_ms": "every",
+    "expires_ms": "expires",
     "finished_before_ms": "finished_before",
     "finished_from_ms": "finished_from",
-    "group_running_max": "max_group_concurrency",
-    "group_starts_max": "group_rate_limit",
-    "group_starts_per_ms": "group_rate_period",
-    "keep_ms": "retention",
-    "keep_tasks": "retention_count",
+    "group_rate_period_ms": "group_rate_period",
     "lease_ms": "lease",
     "not_before_ms": "not_before",
+    "rate_period_ms": "rate_period",
+    "retention_ms": "retention",
     "retry_after_ms": "retry_after",
-    "retry_ms_first": "backoff_initial",
-    "retry_ms_max": "backoff_max",
-    "run_ms_max": "timeout",
-    "running_max": "max_concurrency",
     "since_ms": "since",
-    "start_by_ms": "expires",
-    "starts_max": "rate_limit",
-    "starts_per_ms": "rate_period",
-    "tasks_max": "max_tasks",
+    "timeout_ms": "timeout",
     "ttl_ms": "ttl",
     "wait_ms": "wait",
 }

@@ -6,7 +6,7 @@ use taskstore_api::{CallError, Records};
 async fn add_user(records: &Records, id: &str, mail: &str) -> Result<bool, CallError> {
     let (user, by_mail) = (format!("users/{id}"), format!("users-by-mail/{mail}"));
     let write = records.write().if_absent(&user).if_absent(&by_mail);
-    let added = write.put(&user, mail).put(&by_mail, id).send().await?;
+    let added = write.put(&user, mail).put(&by_mail, id).try_send().await?;
     Ok(added.done)
 }
 

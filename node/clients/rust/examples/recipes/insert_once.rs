@@ -10,7 +10,7 @@ async fn task_for(records: &Records, order: u64, id: &str) -> Result<String, Cal
         ..Default::default()
     };
     let write = records.write().if_absent(&key).put(&key, id);
-    if write.create("mail", task).send().await?.done {
+    if write.create("mail", task).try_send().await?.done {
         return Ok(id.to_owned());
     }
     let first = records.get(&key).await?;

@@ -9,8 +9,8 @@ const WINDOW: Duration = Duration::from_secs(60);
 /// Counts a call unless the limit is reached. The first call starts the window.
 async fn is_allowed(records: &Records, caller: &str, limit: i64) -> Result<bool, CallError> {
     let key = format!("calls/{caller}");
-    let counted = records.write().add_up_to(&key, 1, limit, WINDOW);
-    Ok(counted.send().await?.done)
+    let counted = records.write().add_up_to(&key, 1, limit, Some(WINDOW));
+    Ok(counted.try_send().await?.done)
 }
 
 pub async fn demo(records: Records) -> Result<(), CallError> {

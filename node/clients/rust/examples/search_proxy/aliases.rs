@@ -5,7 +5,7 @@ use taskstore_api::Record;
 
 use super::error::{Error, Result, done};
 use super::store::Store;
-use super::table::{NO_TTL, Table};
+use super::table::Table;
 
 const HISTORY_MAX: usize = 10;
 
@@ -43,11 +43,11 @@ impl Alias {
 
 impl Store {
     pub fn aliases(&self) -> Table<Alias> {
-        self.table("aliases", NO_TTL)
+        self.table("aliases", None)
     }
 
     pub fn rollover_policies(&self) -> Table<Policy> {
-        self.table("rollover-policies", NO_TTL)
+        self.table("rollover-policies", None)
     }
 
     /// Points an alias at another index, unless it has changed since the caller read it.
@@ -56,7 +56,7 @@ impl Store {
         done(
             write
                 .put(&seen.key, &seen.value.flipped(index))
-                .send()
+                .try_send()
                 .await?,
         )
     }
@@ -77,6 +77,6 @@ impl Store {
             write = write.put(&alias.key, &alias.value.flipped(index));
         }
         value.index = index.to_owned();
-        done(write.put(&key, &value).send().await?)
+        done(write.put(&key, &value).try_send().await?)
     }
 }

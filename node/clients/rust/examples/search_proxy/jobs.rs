@@ -92,7 +92,7 @@ impl Store {
                 ..Default::default()
             })),
         };
-        done(write.send().await?)
+        done(write.try_send().await?)
     }
 
     pub async fn job(&self, id: &str) -> Result<v1::Task> {

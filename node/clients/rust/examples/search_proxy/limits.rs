@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Result;
 use super::store::Store;
-use super::table::{NO_TTL, Table};
+use super::table::Table;
 
 /// How long a process is considered alive after its last report.
 const ALIVE: Duration = Duration::from_secs(60);
@@ -36,8 +36,8 @@ impl Store {
     /// Counts a request in a fixed window, which the first request starts.
     pub async fn count(&self, caller: &str, window: Duration, limit: i64) -> Result<Counted> {
         let key = format!("limits/{caller}");
-        let write = self.records.write().add_up_to(&key, 1, limit, window);
-        let written = write.send().await?;
+        let write = self.records.write().add_up_to(&key, 1, limit, Some(window));
+        let written = write.try_send().await?;
         if let (true, Some(count)) = (written.done, written.added.first()) {
             return Ok(Counted::Allowed { count: *count });
         }
@@ -55,12 +55,12 @@ impl Store {
 
     /// Returns how much longer a caller is blocked.
     pub async fn backs_off(&self, caller: &str) -> Result<Option<Duration>> {
-        let found = self.table::<()>("back-offs", NO_TTL).get(caller).await?;
+        let found = self.table::<()>("back-offs", None).get(caller).await?;
         Ok(found.and_then(|found| found.left()))
     }
 
     pub fn scoped_keys(&self) -> Table<ScopedKey> {
-        self.table("scoped-keys", NO_TTL)
+        self.table("scoped-keys", None)
     }
 
     /// The generation of the scoped key that each live process uses, by `index/process`.

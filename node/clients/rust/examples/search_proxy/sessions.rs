@@ -37,7 +37,7 @@ impl Store {
         let entry = format!("sessions-of/{}/{id}", session.index);
         let write = self.records.write().put_for(&entry, id, IDLE_MAX);
         let write = write.put_for(&self.sessions().key(id), session, IDLE_MAX);
-        done(write.send().await?)
+        done(write.try_send().await?)
     }
 
     pub async fn delete_sessions_of(&self, index: &str) -> Result<usize> {
@@ -48,7 +48,7 @@ impl Store {
                 let session = self.sessions().key(&entry.value);
                 write.delete(&entry.key).delete(&session)
             });
-            done(write.send().await?)?;
+            done(write.try_send().await?)?;
         }
         Ok(entries.len())
     }
@@ -61,10 +61,10 @@ impl Store {
     pub async fn revoke(&self, id: &str) -> Result<()> {
         let mut row = self.admin_sessions().get(id).await?.ok_or(Error::Missing)?;
         row.value.is_revoked = true;
-        let left = row.left().unwrap_or_default();
+        let left = row.left();
         let write = self.records.write().if_revision(&row.key, row.revision);
         let write = write.put_for(&row.key, &row.value, left);
-        done(write.send().await?)
+        done(write.try_send().await?)
     }
 
     pub async fn is_revoked(&self, id: &str) -> Result<bool> {

@@ -8,7 +8,7 @@ use taskstore_api::{Lock, Record};
 
 use super::error::{Result, done};
 use super::store::Store;
-use super::table::{NO_TTL, Table};
+use super::table::Table;
 
 /// Failover time after a process crashes.
 const LEASE: Duration = Duration::from_secs(10);
@@ -24,7 +24,7 @@ pub struct Run {
 impl Store {
     /// Leases: the value is the phase that the work has reached, or `None`.
     pub fn leases(&self) -> Table<Option<String>> {
-        self.table("leases", NO_TTL)
+        self.table("leases", None)
     }
 
     /// Takes the lease on a piece of work, unless another process has it. `release` ends it.
@@ -37,17 +37,22 @@ impl Store {
     /// Saves the phase for the next holder. Fails if the lease is lost.
     pub async fn note_phase(&self, scope: &str, lock: &Lock, phase: &str) -> Result<()> {
         let write = self.records.write().if_locked(lock);
-        done(write.put(&self.leases().key(scope), phase).send().await?)
+        done(
+            write
+                .put(&self.leases().key(scope), phase)
+                .try_send()
+                .await?,
+        )
     }
 
     /// The version of the settings that a node has, by `index/node`.
     pub fn settings(&self) -> Table<u64> {
-        self.table("settings", NO_TTL)
+        self.table("settings", None)
     }
 
     /// How many changes of an index a sink has received, by `sink/index`.
     pub fn cursors(&self) -> Table<u64> {
-        self.table("cursors", NO_TTL)
+        self.table("cursors", None)
     }
 
     /// Raises a version or cursor, ignoring lower values, and returns the current value.
@@ -59,7 +64,7 @@ impl Store {
 
     /// A ring buffer of runs per canary, by `canary/slot`.
     pub fn runs(&self) -> Table<Run> {
-        self.table("canary-runs", NO_TTL)
+        self.table("canary-runs", None)
     }
 
     /// Overwrites the oldest run.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::{Records, TaskStoreClient};
 
 use super::error::{Error, Result};
-use super::table::{NO_TTL, Table};
+use super::table::Table;
 
 /// The schema version that this binary supports.
 const SCHEMA: u64 = 1;
@@ -48,27 +48,27 @@ impl Store {
         }
     }
 
-    pub fn table<T>(&self, name: &'static str, ttl: Duration) -> Table<T> {
+    pub fn table<T>(&self, name: &'static str, ttl: impl Into<Option<Duration>>) -> Table<T> {
         Table {
             records: self.records.clone(),
             name,
-            ttl,
+            ttl: ttl.into(),
             of: PhantomData,
         }
     }
 
     pub fn canaries(&self) -> Table<Canary> {
-        self.table("canaries", NO_TTL)
+        self.table("canaries", None)
     }
 
     /// By the hash of the tenant's API key.
     pub fn tenants(&self) -> Table<Tenant> {
-        self.table("tenants", NO_TTL)
+        self.table("tenants", None)
     }
 
     /// By index.
     pub fn pages(&self) -> Table<Page> {
-        self.table("pages", NO_TTL)
+        self.table("pages", None)
     }
 
     /// Records the schema version on first use, and rejects any other version.

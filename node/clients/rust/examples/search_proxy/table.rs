@@ -9,13 +9,10 @@ use taskstore_api::{Record, Records};
 
 use super::error::Result;
 
-/// For rows that never expire.
-pub const NO_TTL: Duration = Duration::ZERO;
-
 pub struct Table<T> {
     pub records: Records,
     pub name: &'static str,
-    pub ttl: Duration,
+    pub ttl: Option<Duration>,
     pub of: PhantomData<fn() -> T>,
 }
 
@@ -49,7 +46,7 @@ impl<T: Serialize + DeserializeOwned> Table<T> {
         for row in self.list("").await? {
             if is_old(&row.value) {
                 let write = self.records.write().if_revision(&row.key, row.revision);
-                pruned += usize::from(write.delete(&row.key).send().await?.done);
+                pruned += usize::from(write.delete(&row.key).try_send().await?.done);
             }
         }
         Ok(pruned)

@@ -8,7 +8,7 @@ use taskstore_api::{Record, Write, v1};
 
 use super::error::{Error, Result, done};
 use super::store::Store;
-use super::table::{NO_TTL, Table, now_ms};
+use super::table::{Table, now_ms};
 
 /// Retention of finished tasks.
 const FINISHED_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -50,7 +50,7 @@ impl Task {
     /// Saves the task and its entry in the status index. Only finished tasks expire.
     fn put(&self, write: Write) -> Write {
         let has_ended = self.status > Status::Processing;
-        let ttl = if has_ended { FINISHED_TTL } else { NO_TTL };
+        let ttl = has_ended.then_some(FINISHED_TTL);
         let write = write.put_for(&format!("tasks/{}", self.id), self, ttl);
         write.put_for(&self.by_status(), self, ttl)
     }
@@ -67,7 +67,7 @@ impl Task {
 
 impl Store {
     pub fn tasks(&self) -> Table<Task> {
-        self.table("tasks", NO_TTL)
+        self.table("tasks", None)
     }
 
     /// The task's id on each search node, by `task/node`. Separate rows avoid contention between nodes.
@@ -81,7 +81,7 @@ impl Store {
 
     pub async fn insert_task(&self, task: &Task) -> Result<()> {
         let write = self.records.write().if_absent(&self.tasks().key(&task.id));
-        done(task.put(write).send().await?)
+        done(task.put(write).try_send().await?)
     }
 
     /// Inserts a task for the first request with an idempotency key. A repeated request gets the id of that
@@ -95,7 +95,7 @@ impl Store {
         let row = self.idempotency_keys().key(key);
         let write = self.records.write().if_absent(&row);
         let write = task.put(write.if_absent(&self.tasks().key(&task.id)));
-        match write.put_for(&row, &first, KEY_TTL).send().await?.done {
+        match write.put_for(&row, &first, KEY_TTL).try_send().await?.done {
             true => Ok(first.task),
             false => self.task_of(key, body).await?.ok_or(Error::Conflict),
         }
@@ -125,7 +125,7 @@ impl Store {
             let write = self.records.write().if_revision(&key, revision);
             let write = write.delete(&before.by_status());
             let task = Task { status, ..before };
-            if task.put(write).send().await?.done {
+            if task.put(write).try_send().await?.done {
                 return Ok(());
             }
         }

@@ -46,7 +46,7 @@ impl Lock {
                 .write()
                 .effect(effect)
                 .wait(remaining)
-                .send()
+                .try_send()
                 .await?;
             if !written.done {
                 match Instant::now() < wait_end {

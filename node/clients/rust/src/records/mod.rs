@@ -6,7 +6,7 @@
 //!
 //! let records = Records::new(client, "shop");
 //! records.put("alias/products", &"products-v2").await?;
-//! let moved = records.write().if_revision("cursor", 7).put("cursor", &42).add("moves", 1).send().await?;
+//! let moved = records.write().if_revision("cursor", 7).put("cursor", &42).add("moves", 1).try_send().await?;
 //! if !moved.done {
 //!     println!("conflict: {:?}", moved.found);
 //! }
@@ -134,20 +134,17 @@ impl Records {
 
     /// Sets a value and returns the new revision. Fails with LEASE_HELD if the record is leased.
     pub async fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<u64, CallError> {
-        let written = self.write().put(key, value).send().await?;
-        Ok(committed(key, written)?.revision)
+        Ok(self.write().put(key, value).send().await?.revision)
     }
 
     /// Deletes a record if it exists. Fails with LEASE_HELD if it is leased.
     pub async fn delete(&self, key: &str) -> Result<(), CallError> {
-        let written = self.write().delete(key).send().await?;
-        committed(key, written).map(drop)
+        self.write().delete(key).send().await.map(drop)
     }
 
     /// Atomically adds to a counter and returns its new value. A missing record counts as 0.
     pub async fn add(&self, key: &str, by: i64) -> Result<i64, CallError> {
-        let written = self.write().add(key, by).send().await?;
-        let added = committed(key, written)?.added;
+        let added = self.write().add(key, by).send().await?.added;
         Ok(added.first().copied().unwrap_or_default())
     }
 
@@ -162,11 +159,11 @@ impl Records {
         loop {
             let revision = found.as_ref().map_or(0, |record| record.revision);
             let expires_ms = found.as_ref().map_or(0, |record| record.expires_ms);
-            let left = found.as_ref().and_then(Record::left).unwrap_or_default();
+            let left = found.as_ref().and_then(Record::left);
             let value = change(found.map(|record| record.value));
             let write = self.write().if_revision(key, revision);
             let write = write.put_for(key, &value, left);
-            let mut written = write.send().await?;
+            let mut written = write.try_send().await?;
             if written.done {
                 return Ok(Record {
                     key: key.to_owned(),
@@ -227,7 +224,7 @@ impl Records {
         wait: Duration,
     ) -> Result<Option<Lock>, CallError> {
         let acquire = v1::Acquire {
-            drop: true,
+            ephemeral: true,
             ..acquire(key, holder, lease)
         };
         Lock::acquire(self, acquire, lease, wait).await
@@ -239,7 +236,7 @@ fn acquire(key: &str, holder: &str, lease: Duration) -> v1::Acquire {
         key: key.to_owned(),
         holder: holder.to_owned(),
         lease_ms: ms(lease),
-        drop: false,
+        ephemeral: false,
     }
 }
 
@@ -274,18 +271,6 @@ impl<T: DeserializeOwned> Record<T> {
             holder: record.holder,
             lease_token: record.lease_token,
         })
-    }
-}
-
-/// Checks the response to an unconditional write, which only a lease can block.
-fn committed(key: &str, written: v1::WriteResponse) -> Result<v1::WriteResponse, CallError> {
-    match written.found.first() {
-        _ if written.done => Ok(written),
-        Some(held) => Err(lease_held(held)),
-        None => Err(lease_held(&v1::Record {
-            key: key.to_owned(),
-            ..Default::default()
-        })),
     }
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 use tonic::Code;
 
-use super::Records;
 use super::lock::Lock;
+use super::{Records, lease_held};
 use crate::client::ensure_id;
 use crate::error::CallError;
 use crate::v1;
@@ -60,16 +60,21 @@ impl Write {
     }
 
     pub fn put<T: Serialize + ?Sized>(self, key: &str, value: &T) -> Write {
-        self.put_for(key, value, Duration::ZERO)
+        self.put_for(key, value, None)
     }
 
-    /// Sets a value that expires after `ttl`, rounded up to milliseconds.
-    pub fn put_for<T: Serialize + ?Sized>(mut self, key: &str, value: &T, ttl: Duration) -> Write {
+    /// Sets a value that expires after `ttl`, or never with `None`.
+    pub fn put_for<T: Serialize + ?Sized>(
+        mut self,
+        key: &str,
+        value: &T,
+        ttl: impl Into<Option<Duration>>,
+    ) -> Write {
         match serde_json::to_vec(value) {
             Ok(value) => self.effect(Effect::Put(v1::Put {
                 key: key.to_owned(),
                 value: value.into(),
-                ttl_ms: ms(ttl),
+                ttl_ms: ttl_ms(ttl.into()),
             })),
             Err(error) => {
                 let message = format!("cannot serialize the value of {key} as JSON: {error}");
@@ -94,13 +99,13 @@ impl Write {
     }
 
     /// Adds to a counter, and blocks the transaction if the sum would exceed `max`. The record expires `ttl` after the
-    /// first add; zero means never.
-    pub fn add_up_to(self, key: &str, by: i64, max: i64, ttl: Duration) -> Write {
+    /// first add, or never with `None`.
+    pub fn add_up_to(self, key: &str, by: i64, max: i64, ttl: Option<Duration>) -> Write {
         self.effect(Effect::Add(v1::Add {
             key: key.to_owned(),
             by,
             max: Some(max),
-            ttl_ms: ms(ttl),
+            ttl_ms: ttl_ms(ttl),
         }))
     }
 
@@ -125,8 +130,32 @@ impl Write {
         self
     }
 
-    /// Sends the transaction. If it did not commit, `done` is false and `found` has the conflicting records.
+    /// Commits the transaction. Fails with LEASE_HELD if one of its records is leased, and with REVISION_MISMATCH if a
+    /// condition or a counter's limit has blocked it.
     pub async fn send(self) -> Result<v1::WriteResponse, CallError> {
+        let own = Vec::from_iter(self.request.conditions.iter().filter_map(
+            |it| match &it.condition {
+                Some(Condition::Lease(lease)) => Some(lease.lease_token),
+                _ => None,
+            },
+        ));
+        let written = self.try_send().await?;
+        if written.done {
+            return Ok(written);
+        }
+        let is_held = |it: &&v1::Record| it.lease_token != 0 && !own.contains(&it.lease_token);
+        Err(written.found.iter().find(is_held).map_or_else(
+            || {
+                let message = "the transaction did not commit: a condition failed, or a counter is at its limit";
+                CallError::local(Code::FailedPrecondition, "REVISION_MISMATCH", message.to_owned())
+            },
+            lease_held,
+        ))
+    }
+
+    /// Like [`send`](Self::send), but a conflict is no error: `done` is then false, and `found` has the conflicting
+    /// records.
+    pub async fn try_send(self) -> Result<v1::WriteResponse, CallError> {
         if let Some(error) = self.error {
             return Err(error);
         }
@@ -150,7 +179,12 @@ impl Write {
     }
 }
 
-/// Converts to milliseconds, rounding up because 0 means "never".
+/// The API reads 0 as "never".
+fn ttl_ms(ttl: Option<Duration>) -> u64 {
+    ttl.map_or(0, |ttl| ms(ttl).max(1))
+}
+
+/// Converts to milliseconds, rounding up.
 pub(crate) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }

@@ -24,7 +24,7 @@ struct Recording {
     /// The current state of each.
     tasks: Vec<v1::Task>,
     /// By namespace and queue.
-    settings: BTreeMap<(String, String), v1::QueueRules>,
+    settings: BTreeMap<(String, String), v1::QueueSettings>,
 }
 
 impl Recorder {
@@ -127,15 +127,19 @@ impl Recording {
                 let set: v1::SetQueueRequest = message(request);
                 self.settings.insert(
                     (set.namespace.clone(), set.queue.clone()),
-                    set.rules.unwrap_or_default(),
+                    set.settings.unwrap_or_default(),
                 );
                 Ok(self.queue(set.namespace, set.queue))
             }
             v1::SetGroupRequest::PATH => {
-                let v1::SetGroupRequest { group, limits, .. } = message(request);
+                let v1::SetGroupRequest {
+                    group,
+                    settings: limits,
+                    ..
+                } = message(request);
                 Ok(v1::Group {
                     group,
-                    limits,
+                    settings: limits,
                     ..Default::default()
                 }
                 .encode_to_vec())
@@ -152,7 +156,7 @@ impl Recording {
         v1::Queue {
             namespace,
             queue,
-            rules,
+            settings: rules,
             ..Default::default()
         }
         .encode_to_vec()

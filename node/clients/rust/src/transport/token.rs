@@ -7,11 +7,10 @@ use std::{fmt, fs};
 
 use tokio::time::Instant;
 
-use crate::locked;
+use crate::endpoints::Trust;
+use crate::{locked, mounted};
 
 const PATH_VARIABLE: &str = "TASKSTORE_TOKEN_FILE";
-/// Where the operator mounts the token in sidecar mode.
-const DEFAULT_PATH: &str = "/var/run/secrets/taskstore/token";
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) type Token = Arc<str>;
@@ -19,9 +18,9 @@ pub(crate) type Token = Arc<str>;
 /// When the file was last read, and its token.
 type Cached = Option<(Instant, Option<Token>)>;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct TokenFile {
-    path: PathBuf,
+    path: Option<PathBuf>,
     cached: Arc<Mutex<Cached>>,
 }
 
@@ -33,27 +32,31 @@ impl fmt::Debug for TokenFile {
 }
 
 impl TokenFile {
-    pub fn from_env() -> TokenFile {
+    pub fn from_env(trust: &Trust) -> TokenFile {
         let path = std::env::var_os(PATH_VARIABLE).filter(|path| !path.is_empty());
-        TokenFile::at(path.unwrap_or_else(|| DEFAULT_PATH.into()).into())
+        let path = path
+            .map(PathBuf::from)
+            .or_else(|| mounted::token_for(trust));
+        path.map(TokenFile::at).unwrap_or_default()
     }
 
     pub fn at(path: PathBuf) -> TokenFile {
         TokenFile {
-            path,
+            path: Some(path),
             cached: Arc::default(),
         }
     }
 
     /// Returns `None` if the file is missing or empty.
     pub fn read(&self) -> Option<Token> {
+        let path = self.path.as_ref()?;
         let mut cached = locked(&self.cached);
         if let Some((at, token)) = &*cached
             && at.elapsed() < RELOAD_INTERVAL
         {
             return token.clone();
         }
-        let text = fs::read_to_string(&self.path).ok();
+        let text = fs::read_to_string(path).ok();
         let text = text
             .as_deref()
             .map(|text| text.trim_start_matches('\u{feff}').trim());

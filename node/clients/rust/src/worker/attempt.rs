@@ -80,7 +80,7 @@ impl Attempt {
             requested => requested,
         });
         // A repeated claim returns what is left of the lease, which shows how much of the timeout has passed.
-        let first_lease = full_lease.min(Duration::from_millis(task.run_ms_max));
+        let first_lease = full_lease.min(Duration::from_millis(task.timeout_ms));
         let context = Context::new(task, first_lease.saturating_sub(duration));
         let state = context.state.clone();
         let mut work = JoinSet::new();
@@ -203,7 +203,11 @@ impl Attempt {
             if outcome.is_ok() && is_rejected {
                 // The outcome is invalid or does not fit in the store, so fail the attempt with the reason.
                 log.failed(&error.to_string());
-                outcome = Err(Failure::from(error));
+                outcome = Err(Failure {
+                    // A retry would repeat the finished work, and fail again.
+                    discard: error.reason() == "TOO_LARGE",
+                    ..Failure::from(error)
+                });
                 continue;
             }
             if error.is_lease_lost() && state.is_timed_out() {

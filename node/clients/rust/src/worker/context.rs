@@ -23,7 +23,7 @@ pub struct Context {
 impl Context {
     /// The store started the attempt `elapsed` ago.
     pub(crate) fn new(task: v1::Task, elapsed: Duration) -> Context {
-        let timeout = Duration::from_millis(task.run_ms_max);
+        let timeout = Duration::from_millis(task.timeout_ms);
         let state = AttemptState {
             timeout,
             values: watch::Sender::default(),

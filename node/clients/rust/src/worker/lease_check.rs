@@ -63,7 +63,7 @@ async fn check(client: TaskStoreClient, namespace: String, leases: Leases) {
                 namespace: namespace.clone(),
                 leases: batch.iter().map(|(key, _)| checked(key.clone())).collect(),
             };
-            // An older store lacks the call. The next renewal finds out anyway.
+            // If this fails, the next renewal finds out.
             let Some(response) = client.try_once(&request).await else {
                 break;
             };

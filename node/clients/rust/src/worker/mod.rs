@@ -294,11 +294,11 @@ impl Worker {
         (running, open_claim)
     }
 
-    fn new_claim(&self, name: &str, tasks_max: u32) -> v1::ClaimRequest {
+    fn new_claim(&self, name: &str, max_tasks: u32) -> v1::ClaimRequest {
         let mut request = v1::ClaimRequest {
             namespace: self.namespace.clone(),
             queues: self.queues.clone(),
-            tasks_max,
+            max_tasks,
             wait_ms: self.wait_ms,
             lease_ms: self.lease_ms,
             worker: name.to_owned(),

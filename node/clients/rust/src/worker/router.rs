@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -85,19 +85,12 @@ impl Router {
 
 fn unhandled(Context { task, state }: &Context) -> Result<Outcome, Failure> {
     let message = format!("no handler for kind {:?}", task.kind);
-    let waited = match task.unhandled_ms {
-        // An earlier attempt has used up the wait.
-        Some(_) if task.attempts > 1 && task.error == message => UNKNOWN_KIND_WAIT,
-        Some(waited_ms) => {
-            state.set_release(ReleaseReason::Unhandled);
-            Duration::from_millis(waited_ms)
-        }
-        // An older store does not count the wait.
-        None => {
-            let due = UNIX_EPOCH + Duration::from_millis(task.created_ms.max(task.not_before_ms));
-            host::wall_time().duration_since(due).unwrap_or_default()
-        }
-    };
+    // An earlier attempt has used up the wait.
+    if task.attempts > 1 && task.error == message {
+        return Err(Failure::new(message));
+    }
+    state.set_release(ReleaseReason::Unhandled);
+    let waited = Duration::from_millis(task.unhandled_ms());
     if waited >= UNKNOWN_KIND_WAIT {
         return Err(Failure::new(message));
     }

@@ -1,6 +1,5 @@
 //! Tests what an application meets besides the store: installation, reverse proxies, typed queues and test helpers.
 
-mod compat;
 mod install;
 mod proxies;
 mod typed;

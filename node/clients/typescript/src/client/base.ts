@@ -66,7 +66,7 @@ export class BaseClient {
   ): Promise<EncodedTask> {
     const merged = withDefaults(this.#onCreate?.(nameOf(queue)), withDefaults(defaultsOf(queue), options));
     merged.id ||= defaultId;
-    return await validated(queue, encodeTask(payload, merged));
+    return await validated(queue, encodeTask(queue, payload, merged));
   }
 
   /** @internal */
@@ -83,7 +83,7 @@ export class BaseClient {
   /** @internal */
   protected async *pages<Items>(path: string, query: Query, { signal }: CallOptions): AsyncGenerator<Page<Items>> {
     // Small pages come first, for a caller that stops early.
-    for (let size = 100, token = ""; ; size = Math.min(4 * size, LIST_PAGE_SIZE_MAX)) {
+    for (let size = 100, token: string | undefined; ; size = Math.min(4 * size, LIST_PAGE_SIZE_MAX)) {
       const page = await this.transport.send<Page<Items>>({
         method: "GET",
         path,

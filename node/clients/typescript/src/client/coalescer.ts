@@ -1,11 +1,8 @@
 import { performance, setImmediate } from "../clock.js";
-import { hasReason, isMalformed } from "../errors.js";
+import { isMalformed } from "../errors.js";
 import { batches, zip } from "../protocol/batches.js";
 import type { Body, ItemJson } from "../protocol/codec.js";
 import type { Request, Transport } from "../transport/transport.js";
-
-/** How long calls go alone after the store did not know a batch route. It may be upgraded. */
-const UNSUPPORTED_MS = 60_000;
 
 export interface Call extends Request {
   readonly body: Body;
@@ -37,7 +34,6 @@ interface Waiting<Result> {
 export class Coalescer<Result, Response> {
   #waiting = new Map<string, Waiting<Result>[]>();
   #inFlight = 0;
-  #unsupportedUntil = 0;
 
   constructor(
     private readonly transport: Transport,
@@ -54,9 +50,7 @@ export class Coalescer<Result, Response> {
         if (this.#inFlight > 0) setImmediate(() => this.#flush());
         else void Promise.resolve().then(() => this.#flush());
       }
-      const waiting = this.#waiting.get(call.path) ?? [];
-      this.#waiting.set(call.path, waiting);
-      waiting.push({ size, call, resolve, reject });
+      this.#waiting.getOrInsert(call.path, []).push({ size, call, resolve, reject });
     });
   }
 
@@ -64,7 +58,7 @@ export class Coalescer<Result, Response> {
     const all = this.#waiting;
     this.#waiting = new Map();
     for (const [path, waiting] of all) {
-      if (waiting.length === 1 || performance.now() < this.#unsupportedUntil) {
+      if (waiting.length === 1) {
         for (const { call, resolve, reject } of waiting) this.#send<Result>(call).then(resolve, reject);
       } else {
         for (const batch of batches(waiting, this.batching.itemsMax)) void this.#sendBatch(path, batch);
@@ -92,8 +86,7 @@ export class Coalescer<Result, Response> {
         else one.resolve(item.result);
       }
     } catch (error) {
-      if (hasReason(error, "PATH_NOT_FOUND")) this.#unsupportedUntil = performance.now() + UNSUPPORTED_MS;
-      const maySucceedAlone = isMalformed(error) || hasReason(error, "FEATURE_NOT_ACTIVE") || request.isFastPath;
+      const maySucceedAlone = isMalformed(error) || request.isFastPath;
       for (const one of batch) {
         if (maySucceedAlone) void alone(one, history.inDoubt);
         else one.reject(error);

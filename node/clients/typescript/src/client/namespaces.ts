@@ -35,7 +35,7 @@ interface NamespaceUsageJson {
 
 /** The calls across namespaces. */
 export class NamespaceCalls extends GroupCalls {
-  /** Lists the namespaces in which the caller may read something. Requires feature level 7. */
+  /** Lists the namespaces in which the caller may read something. */
   async *namespaces(call: CallOptions = {}): AsyncGenerator<ListedNamespace, void> {
     for await (const page of this.pages<{ namespaces: ListedNamespaceJson[] }>(NAMESPACES_PATH, {}, call)) {
       for (const { namespace, memory, storage, history_bytes } of page.namespaces) {

@@ -1,5 +1,6 @@
 import { JSON_TYPE } from "../protocol/codec.js";
-import { checkNewTask } from "../protocol/limits.js";
+import { isPlain } from "../protocol/json.js";
+import { checkNewTask, withStartTime } from "../protocol/limits.js";
 import type { NewTaskJson } from "../protocol/v1.js";
 import type { TaskOptions } from "../task.js";
 
@@ -23,7 +24,8 @@ export function outboxInsert(queue: string, task: NewTaskJson, table = "taskstor
   checkNewTask(queue, task);
   // Some drivers would encode a `json` parameter a second time.
   const sql = `INSERT INTO "${table.replace(".", '"."')}" (queue, task) VALUES ($1, $2::text::json)`;
-  return [sql, [queue, JSON.stringify(readable(task))]];
+  // The table's trigger does not know `delay_ms`.
+  return [sql, [queue, JSON.stringify(readable({ ...withStartTime(task), delay_ms: undefined }))]];
 }
 
 /** Replaces a Base64 payload by its JSON, if the relay will then create the same task. */
@@ -35,7 +37,7 @@ function readable(task: NewTaskJson): object {
     const json: unknown = JSON.parse(bytes.toString());
     // PostgreSQL's JSON operators reject `\u0000` and lone surrogates.
     const isSafe = json !== null && !bytes.includes("\\u") && bytes.equals(Buffer.from(JSON.stringify(json)));
-    return isSafe ? { ...rest, json } : task;
+    return isSafe && isPlain(json) ? { ...rest, json } : task;
   } catch {
     return task;
   }

@@ -8,7 +8,7 @@ export interface CreatePlan {
   readonly held: EncodedTask[];
 }
 
-const hasStart = (task: EncodedTask) => Boolean(task.body.not_before_ms);
+const hasStart = (task: EncodedTask) => Boolean(task.body.not_before_ms || task.body.delay_ms);
 
 /**
  * A parent accepts children from later requests only while it has an unfinished child. So each parent is sent with
@@ -16,11 +16,10 @@ const hasStart = (task: EncodedTask) => Boolean(task.body.not_before_ms);
  */
 export function planCreate(tasks: readonly EncodedTask[]): CreatePlan {
   const inOrder = batches(tasks);
-  const children = new Map<unknown, EncodedTask[]>();
-  for (const task of tasks) {
-    const { parent } = task.body;
-    if (parent && !children.get(parent)?.push(task)) children.set(parent, [task]);
-  }
+  const children = Map.groupBy(
+    tasks.filter((task) => task.body.parent),
+    (task) => task.body.parent,
+  );
   if (inOrder.length <= 1 || children.size === 0) return { requests: inOrder, held: [] };
 
   // A task with its own start time cannot be held back, so prefer another child.

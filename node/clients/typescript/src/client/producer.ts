@@ -5,14 +5,7 @@ import { batches, zip } from "../protocol/batches.js";
 import { itemError, newId, type ItemJson } from "../protocol/codec.js";
 import { CREATE_BATCH_TASKS_MAX, type CreateResponseJson, type TaskJson } from "../protocol/v1.js";
 import { nameOf, type Destination } from "../queue.js";
-import {
-  decodeCreated,
-  namingOptions,
-  type Created,
-  type EncodedTask,
-  type NewTask,
-  type TaskOptions,
-} from "../task.js";
+import { decodeCreated, type Created, type EncodedTask, type NewTask, type TaskOptions } from "../task.js";
 import { afterDoubt, outcomeUnknown } from "../transport/retry.js";
 import { path } from "../transport/transport.js";
 import { BaseClient, type CallOptions } from "./base.js";
@@ -40,7 +33,7 @@ export class ProducerCalls extends BaseClient {
   readonly #coalescer = new Coalescer(this.transport, CREATES);
 
   /**
-   * Creates a task. The payload is a JSON value or a `Uint8Array`, up to 1 MiB; a `Set` or `Map` throws.
+   * Creates a task. The payload is a JSON value or a `Uint8Array`, up to 1 MiB.
    * Concurrent calls without a `signal` share requests.
    */
   async create<P, I = P>(
@@ -48,10 +41,9 @@ export class ProducerCalls extends BaseClient {
     payload: NoInfer<I>,
     { signal, ...options }: TaskOptions & CallOptions = {},
   ): Promise<Created> {
-    const task = await this.newTask(queue, payload, options);
-    const { body, size } = task;
+    const { body, size } = await this.newTask(queue, payload, options);
     const call = { method: "POST", path: path`/queues/${nameOf(queue)}/tasks`, body, signal } as const;
-    return decodeCreated(await namingOptions([task], () => this.#coalescer.send(call, size)));
+    return decodeCreated(await this.#coalescer.send(call, size));
   }
 
   /**
@@ -66,7 +58,7 @@ export class ProducerCalls extends BaseClient {
   ): Promise<string> {
     // The store would reject a UUIDv7 after a day in the outbox.
     const task = await this.newTask(queue, payload, options, randomUUID());
-    const insert = await namingOptions([task], () => outboxInsert(nameOf(queue), task.body, table));
+    const insert = outboxInsert(nameOf(queue), task.body, table);
     await ("query" in transaction ? transaction.query(...insert) : transaction(...insert));
     return task.id;
   }
@@ -89,8 +81,7 @@ export class ProducerCalls extends BaseClient {
     if (held.length > 0) await this.#checkManagePermission(name, call);
     for (const task of held) task.body.not_before_ms = unixMs() + HOLD_MS;
     try {
-      for (const request of requests)
-        await namingOptions(request, () => this.#createBatch(name, request, results, call));
+      for (const request of requests) await this.#createBatch(name, request, results, call);
       await this.#releaseHeld(name, held, results, call);
     } catch (error) {
       // If earlier requests took effect, the error must not mean that nothing was done.

@@ -1,49 +1,46 @@
 import { StoreError } from "../errors.js";
 import { toFields } from "../protocol/codec.js";
-import { inGivenNames } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
-import { nameOf, type QueueRef } from "../queue.js";
+import { wholeQueue, type QueueRef } from "../queue.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
+import { decodeListedQueue, decodeQueue, type ListedQueue, type QueueInfo, type QueueSettings } from "./settings.js";
 import { TaskCalls } from "./tasks.js";
 
-/** The calls on whole queues. */
+/** The calls on whole queues. They reject a typed queue that has a kind. */
 export class QueueCalls extends TaskCalls {
   /** Returns a queue's settings and task counts. One that does not exist is reported as empty. */
-  async queue(queue: QueueRef, { signal }: CallOptions = {}): Promise<v1.Queue> {
-    return v1.decodeQueue(await this.transport.send({ method: "GET", path: path`/queues/${nameOf(queue)}`, signal }));
+  async queue(queue: QueueRef, { signal }: CallOptions = {}): Promise<QueueInfo> {
+    return decodeQueue(await this.transport.send({ method: "GET", path: path`/queues/${wholeQueue(queue)}`, signal }));
   }
 
   /** Returns a queue's task counts by state, and its cumulative counters. */
   async stats(queue: QueueRef, { signal }: CallOptions = {}): Promise<v1.QueueStatsResponse> {
-    const request = { path: path`/queues/${nameOf(queue)}/stats`, signal };
+    const request = { path: path`/queues/${wholeQueue(queue)}/stats`, signal };
     return v1.decodeQueueStatsResponse(await this.transport.send({ method: "GET", ...request }));
   }
 
   /** Lists the queues with this name prefix, sorted by name. */
-  async *queues(prefix = "", call: CallOptions = {}): AsyncGenerator<v1.ListedQueue, void> {
+  async *queues(prefix = "", call: CallOptions = {}): AsyncGenerator<ListedQueue, void> {
     for await (const page of this.pages<{ queues: v1.ListedQueueJson[] }>("/queues", { prefix }, call)) {
-      yield* page.queues.map(v1.decodeListedQueue);
+      yield* page.queues.map(decodeListedQueue);
     }
   }
 
-  /** Updates the given settings and keeps the others, even those unknown to this client. 0 restores a default. */
-  async setQueue(queue: QueueRef, { signal, ...settings }: Partial<v1.QueueRules> & CallOptions): Promise<v1.Queue> {
-    const changed = toFields(settings, v1.QUEUE_RULES_FIELDS);
-    const request = { path: path`/queues/${nameOf(queue)}`, signal };
-    const { rules } = await this.transport.send<v1.QueueJson>({ method: "GET", ...request });
-    const sent = this.transport.send<v1.QueueJson>({ method: "PUT", ...request, body: { ...rules, ...changed } });
-    return v1.decodeQueue(await sent.catch(inGivenNames([settings], v1.QUEUE_RULES_EARLIER_NAMES)));
+  /** Updates the given settings atomically, and keeps the others. `null` restores a default, and 0 is an error. */
+  async setQueue(queue: QueueRef, { signal, ...settings }: Partial<QueueSettings> & CallOptions): Promise<QueueInfo> {
+    const request = { path: path`/queues/${wholeQueue(queue)}`, body: toFields(settings, v1.QUEUE_SETTINGS_FIELDS) };
+    return decodeQueue(await this.transport.send({ method: "PATCH", ...request, signal }));
   }
 
   /** Stops delivering a queue's tasks. Running tasks continue, and new ones are accepted. */
-  async pause(queue: QueueRef, call: CallOptions = {}): Promise<v1.Queue> {
-    return v1.decodeQueue(await this.post(path`/queues/${nameOf(queue)}:pause`, {}, call));
+  async pause(queue: QueueRef, call: CallOptions = {}): Promise<QueueInfo> {
+    return decodeQueue(await this.post(path`/queues/${wholeQueue(queue)}:pause`, {}, call));
   }
 
   /** Resumes a paused queue. */
-  async resume(queue: QueueRef, call: CallOptions = {}): Promise<v1.Queue> {
-    return v1.decodeQueue(await this.post(path`/queues/${nameOf(queue)}:resume`, {}, call));
+  async resume(queue: QueueRef, call: CallOptions = {}): Promise<QueueInfo> {
+    return decodeQueue(await this.post(path`/queues/${wholeQueue(queue)}:resume`, {}, call));
   }
 
   /**
@@ -52,14 +49,10 @@ export class QueueCalls extends TaskCalls {
    * Throws `WRONG_STATE` if unfinished tasks remain without `withTasks`, or if the queue stops shrinking.
    */
   async deleteQueue(queue: QueueRef, { withTasks, signal }: { withTasks?: boolean } & CallOptions = {}): Promise<void> {
-    const name = nameOf(queue);
-    const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks ? true : undefined }, signal };
+    const name = wholeQueue(queue);
+    const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks }, signal };
     for (let previous = Infinity; ;) {
-      const {
-        stats,
-        paused,
-        settings = {},
-      } = v1.decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
+      const { stats, paused, settings } = decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
       const unfinished = stats.pending + stats.scheduled + stats.available + stats.running + stats.retryable;
       const remaining = unfinished + stats.completed + stats.discarded + stats.cancelled;
       // The store clears the settings last, so they can outlive the last task.

@@ -1,13 +1,12 @@
-import { ConflictError, hasReason } from "../errors.js";
-import { integer, newId, type Body } from "../protocol/codec.js";
+import { hasReason } from "../errors.js";
+import { integer, newId, rejectUnknown, withJson, type Body } from "../protocol/codec.js";
 import type { RecordJson } from "../protocol/v1.js";
 import { nameOf } from "../queue.js";
-import { namingOptions, type EncodedTask } from "../task.js";
 import type { CallOptions } from "./base.js";
 import type { RecordsJson } from "./record-session.js";
 import { ScheduleCalls } from "./schedules.js";
-import { decodeKeyValue, decodeWritten, encodeCondition, encodeEffect } from "./transaction.js";
-import type { Condition, Effect, KeyValue, Lease, Written } from "./transaction.js";
+import { conflict, decodeKeyValue, decodeWritten, encodeCondition, encodeEffect } from "./transaction.js";
+import type { Committed, Condition, Effect, KeyValue, Lease, Written } from "./transaction.js";
 
 /** Long-poll time of one request of a watch. */
 const WATCH_MS = 30_000;
@@ -19,6 +18,7 @@ export interface WriteOptions extends CallOptions {
   waitMs?: number;
 }
 
+/** A condition that is present must not be `undefined`. */
 export interface RecordConditions extends CallOptions {
   /** Compare-and-swap: the record must have this revision, or not exist if it is 0. */
   revision?: bigint;
@@ -55,15 +55,25 @@ export class RecordCalls extends ScheduleCalls {
     }
   }
 
-  /** A transaction: applies all effects, or none if a condition fails or a record has another lease holder. */
-  async write(effects: readonly Effect[], { when = [], waitMs = 0, signal }: WriteOptions = {}): Promise<Written> {
+  /**
+   * A transaction: applies all effects or none. Throws `ConflictError` if a condition fails, a record has another lease
+   * holder, or a counter would exceed its `max`.
+   */
+  async write(effects: readonly Effect[], options: WriteOptions = {}): Promise<Committed> {
+    const { done, found, ...committed } = await this.tryWrite(effects, options);
+    if (!done) throw conflict(effects, options.when ?? [], found);
+    return withJson(committed);
+  }
+
+  /** Like `write`, but a conflict is not an error: `done` is then false. */
+  async tryWrite(effects: readonly Effect[], options: WriteOptions = {}): Promise<Written> {
+    const { when = [], waitMs = 0, signal, ...rest } = options;
+    rejectUnknown(rest);
     const encoded: Body[] = [];
-    const tasks: EncodedTask[] = [];
     for (const effect of effects) {
       if ("create" in effect) {
         const { create: queue, payload, ...options } = effect;
         const task = await this.newTask(queue, payload, options);
-        tasks.push(task);
         encoded.push({ create: { queue: nameOf(queue), task: task.body } });
       } else {
         encoded.push(encodeEffect(effect));
@@ -71,19 +81,23 @@ export class RecordCalls extends ScheduleCalls {
     }
     const body = { request_id: newId(), conditions: when.map(encodeCondition), effects: encoded };
     const request = { path: "/records:write", body, waitMs: integer("waitMs", waitMs), signal };
-    const response = await namingOptions(tasks, () => this.recordSession.write({ method: "POST", ...request }));
+    const response = await this.recordSession.write({ method: "POST", ...request });
     for (const seen of [response, ...response.found]) this.recordSession.observe(seen);
     return decodeWritten(response);
   }
 
   /** Sets a value, as JSON unless it is a `Uint8Array`, and returns its revision. Throws `ConflictError`. */
-  async put(key: string, value: unknown, options: { ttlMs?: number } & RecordConditions = {}): Promise<bigint> {
-    return (await this.writeOne(key, { put: key, value, ttlMs: options.ttlMs }, options)).revision;
+  async put(
+    key: string,
+    value: unknown,
+    { ttlMs, ...options }: { ttlMs?: number } & RecordConditions = {},
+  ): Promise<bigint> {
+    return (await this.write([{ put: key, value, ttlMs }], conditional(key, options))).revision;
   }
 
   /** Deletes a record, if it exists. Throws `ConflictError`. */
   async delete(key: string, options: RecordConditions = {}): Promise<void> {
-    await this.writeOne(key, { delete: key }, options);
+    await this.write([{ delete: key }], conditional(key, options));
   }
 
   /**
@@ -94,9 +108,9 @@ export class RecordCalls extends ScheduleCalls {
   async add(
     key: string,
     by: number | bigint = 1,
-    { max, ttlMs, signal }: { max?: number | bigint; ttlMs?: number } & CallOptions = {},
+    { max, ttlMs, ...call }: { max?: number | bigint; ttlMs?: number } & CallOptions = {},
   ): Promise<number> {
-    return Number((await this.writeOne(key, { add: key, by, max, ttlMs }, { signal })).added[0]);
+    return Number((await this.write([{ add: key, by, max, ttlMs }], call)).added[0]);
   }
 
   /** Yields all records under a prefix by key: immediately, then after each change. An error ends the iteration. */
@@ -142,20 +156,16 @@ export class RecordCalls extends ScheduleCalls {
       query.min_revision = this.#minRevision();
     }
   }
+}
 
-  /** @internal */
-  protected async writeOne(key: string, effect: Effect, options: RecordConditions & WriteOptions): Promise<Written> {
-    const { revision, lease, waitMs, signal } = options;
-    const when = [...(revision === undefined ? [] : [{ key, revision }]), ...(lease ? [lease] : [])];
-    const written = await this.write([effect], { when, waitMs, signal });
-    if (written.done) return written;
-    const [found] = written.found;
-    if (found?.leaseToken && lease?.key !== key) {
-      const detail = `record ${key} is leased by ${found.holder || "another holder"}`;
-      throw new ConflictError("LEASE_HELD", detail, written.found);
-    }
-    let detail = found ? `record ${key} has revision ${found.revision}` : `there is no record ${key}`;
-    if ("add" in effect) detail = `record ${key} would exceed ${String(effect.max)}`;
-    throw new ConflictError("REVISION_MISMATCH", detail, written.found);
+/** Returns the options of a transaction on one record. */
+function conditional(key: string, options: RecordConditions): WriteOptions {
+  const { revision, lease, signal, ...rest } = options;
+  rejectUnknown(rest);
+  // Such as `record?.revision`, which would make the write unconditional.
+  if ("revision" in options && revision === undefined) {
+    throw new TypeError("revision must not be undefined: pass 0n if the record must not exist, or omit it");
   }
+  if ("lease" in options && !lease) throw new TypeError("lease must not be undefined: omit it instead");
+  return { signal, when: [...(revision === undefined ? [] : [{ key, revision }]), ...(lease ? [lease] : [])] };
 }

@@ -1,6 +1,4 @@
-import { hasReason } from "../errors.js";
 import { decode, integer, newId } from "../protocol/codec.js";
-import { inGivenNames } from "../protocol/names.js";
 import * as v1 from "../protocol/v1.js";
 import { defaultsOf, nameOf, type Destination } from "../queue.js";
 import { decodeCreated, encodeTask, validated, withDefaults, type Created, type TaskOptions } from "../task.js";
@@ -11,7 +9,7 @@ import { NamespaceCalls } from "./namespaces.js";
 /** When a schedule ticks, and the options of the tasks that it creates. Give either `cron` or `everyMs`. */
 export interface ScheduleOptions extends Omit<
   TaskOptions,
-  "id" | "delayMs" | "notBeforeMs" | "expiresMs" | "startByMs" | "parent" | "waitsWith" | "cleanup"
+  "id" | "delayMs" | "notBeforeMs" | "expiresMs" | "parent" | "waitsWith" | "cleanup"
 > {
   /** A cron expression, such as `30 2 * * *`. */
   cron?: string;
@@ -38,7 +36,7 @@ export class ScheduleCalls extends NamespaceCalls {
     { cron, timeZone, everyMs = 0, paused, signal, ...options }: ScheduleOptions & CallOptions,
   ): Promise<Schedule> {
     const defaults = { ...defaultsOf(queue), delayMs: undefined };
-    const task = await validated(queue, encodeTask(payload, withDefaults(defaults, options)));
+    const task = await validated(queue, encodeTask(queue, payload, withDefaults(defaults, options)));
     const body = {
       queue: nameOf(queue),
       cron,
@@ -46,10 +44,9 @@ export class ScheduleCalls extends NamespaceCalls {
       every_ms: integer("everyMs", everyMs),
       // Each tick gets its own id. Pass on an explicit one so that the store rejects it.
       task: { ...task.body, id: (options as TaskOptions).id },
-      paused: paused ?? (await this.#isPaused(name, { signal })),
+      paused,
     };
-    const sent = this.transport.send<v1.ScheduleJson>({ method: "PUT", path: path`/schedules/${name}`, body, signal });
-    return decodeSchedule(await sent.catch(inGivenNames([options], v1.NEW_TASK_EARLIER_NAMES)));
+    return decodeSchedule(await this.transport.send({ method: "PUT", path: path`/schedules/${name}`, body, signal }));
   }
 
   /** Returns a schedule. Throws `SCHEDULE_NOT_FOUND` if there is none. */
@@ -65,13 +62,13 @@ export class ScheduleCalls extends NamespaceCalls {
   }
 
   /** Pauses a schedule. Ticks missed while it is paused are skipped. */
-  pauseSchedule(name: string, call: CallOptions = {}): Promise<Schedule> {
-    return this.#setPaused(name, true, call);
+  async pauseSchedule(name: string, call: CallOptions = {}): Promise<Schedule> {
+    return decodeSchedule(await this.post(path`/schedules/${name}:pause`, {}, call));
   }
 
   /** Resumes a paused schedule. */
-  resumeSchedule(name: string, call: CallOptions = {}): Promise<Schedule> {
-    return this.#setPaused(name, false, call);
+  async resumeSchedule(name: string, call: CallOptions = {}): Promise<Schedule> {
+    return decodeSchedule(await this.post(path`/schedules/${name}:resume`, {}, call));
   }
 
   /** Creates a schedule's task now, even if it is paused. The next tick is unaffected. */
@@ -83,27 +80,9 @@ export class ScheduleCalls extends NamespaceCalls {
   async deleteSchedule(name: string, { signal }: CallOptions = {}): Promise<void> {
     await this.transport.send({ method: "DELETE", path: path`/schedules/${name}`, signal });
   }
-
-  async #isPaused(name: string, call: CallOptions): Promise<boolean> {
-    try {
-      return (await this.schedule(name, call)).paused;
-    } catch (error) {
-      if (hasReason(error, "SCHEDULE_NOT_FOUND")) return false;
-      throw error;
-    }
-  }
-
-  async #setPaused(name: string, paused: boolean, { signal }: CallOptions): Promise<Schedule> {
-    const request = { path: path`/schedules/${name}`, signal };
-    const found = await this.transport.send<v1.ScheduleJson>({ method: "GET", ...request });
-    const { queue, cron, time_zone, every_ms, task } = found;
-    // A response has a JSON payload in two encodings, but a request allows only one.
-    const body = { queue, cron, time_zone, every_ms, paused, task: { ...task, json: undefined } };
-    return decodeSchedule(await this.transport.send({ method: "PUT", ...request, body }));
-  }
 }
 
 function decodeSchedule(json: v1.ScheduleJson): Schedule {
   const { task, ...schedule } = v1.decodeSchedule(json);
-  return { ...schedule, task: Object.assign(task, { payload: decode(task.payload, task.contentType) }) };
+  return { ...schedule, task: { ...task, payload: decode(task.payload, task.contentType) } };
 }

@@ -1,8 +1,7 @@
 import { hostname } from "node:os";
 import { performance } from "../clock.js";
 import { ConflictError, hasReason } from "../errors.js";
-import { integer, withJson } from "../protocol/codec.js";
-import { either } from "../protocol/names.js";
+import { positive, rejectUnknown, withJson } from "../protocol/codec.js";
 import { WRITE_WAIT_MS_MAX } from "../protocol/v1.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
@@ -39,12 +38,11 @@ export class Store extends WorkflowCalls {
    * was lost before `work` ended.
    */
   async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
-    const { leaseMs = LEASE_MS, waitMs = Infinity, holder = hostname(), signal } = options;
-    const ephemeral = either(options, "ephemeral", "drop") ?? true;
-    const { lease, sentAt } = await this.#acquire(key, { leaseMs, waitMs, holder, ephemeral, signal });
+    const { leaseMs = LEASE_MS, waitMs = Infinity, holder = hostname(), ephemeral = true, ...rest } = options;
+    const { lease, sentAt } = await this.#acquire(key, { leaseMs, waitMs, holder, ephemeral, ...rest });
     const { logger } = this.transport;
     const extend = (signal: AbortSignal, deadlineMs: number) => this.#extend(lease, leaseMs, signal, deadlineMs);
-    const lock = new RenewedLock(lease, leaseMs || LEASE_MS, sentAt, extend, logger);
+    const lock = new RenewedLock(lease, leaseMs, sentAt, extend, logger);
     const release = async () => {
       const { isLost } = lock;
       lock.stop();
@@ -68,7 +66,7 @@ export class Store extends WorkflowCalls {
   }
 
   /** Renews a record's lease, and returns its duration in milliseconds. */
-  extendLease(lease: Lease, { leaseMs = 0, signal }: { leaseMs?: number } & CallOptions = {}): Promise<number> {
+  extendLease(lease: Lease, { leaseMs, signal }: { leaseMs?: number } & CallOptions = {}): Promise<number> {
     return this.#extend(lease, leaseMs, signal);
   }
 
@@ -77,24 +75,24 @@ export class Store extends WorkflowCalls {
     this.recordSession.observe(await this.post(path`/records/${key}:release`, { lease_token: String(token) }, call));
   }
 
-  async #extend({ key, token }: Lease, leaseMs: number, signal?: AbortSignal, deadlineMs?: number): Promise<number> {
-    const body = { lease_token: String(token), lease_ms: integer("leaseMs", leaseMs) };
+  async #extend({ key, token }: Lease, leaseMs?: number, signal?: AbortSignal, deadlineMs?: number): Promise<number> {
+    const body = { lease_token: String(token), lease_ms: positive("leaseMs", leaseMs) };
     const request = { path: path`/records/${key}:extend`, body, signal, deadlineMs };
     return (await this.transport.send<{ lease_ms: number }>({ method: "POST", ...request })).lease_ms;
   }
 
   /** Also returns the earliest time at which the lease can have started. */
   async #acquire(key: string, options: LockOptions): Promise<{ lease: Lease; sentAt: number }> {
-    const { holder, leaseMs = 0, waitMs = 0, signal } = options;
-    const ephemeral = either(options, "ephemeral", "drop");
+    const { holder, leaseMs, waitMs = 0, ephemeral, signal, ...rest } = options;
+    rejectUnknown(rest);
     for (const end = performance.now() + waitMs; ;) {
       let sentAt = performance.now();
       const leftMs = Math.max(end - sentAt, 0);
       try {
         const wait = { waitMs: Math.min(leftMs, WRITE_WAIT_MS_MAX), signal };
-        const { revision } = await this.writeOne(key, { acquire: key, holder, leaseMs, ephemeral }, wait);
+        const { revision } = await this.write([{ acquire: key, holder, leaseMs, ephemeral }], wait);
         const lease = withJson({ key, token: revision });
-        while (performance.now() - sentAt > (leaseMs || LEASE_MS) / 3) {
+        while (performance.now() - sentAt > (leaseMs ?? LEASE_MS) / 3) {
           // The lease started at an unknown point in the long poll, so renew it.
           sentAt = performance.now();
           await this.#extend(lease, leaseMs, signal);

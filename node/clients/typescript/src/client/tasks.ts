@@ -2,21 +2,21 @@ import { TaskFailedError, allSucceeded, hasReason, type StoreError } from "../er
 import { Failure, Release, encodeOutcome, encodeRenewal, leaseJson, settleJson } from "../outcome.js";
 import type { FailureOptions, Outcome, ReleaseOptions, TaskLease } from "../outcome.js";
 import { batches } from "../protocol/batches.js";
-import { integer, itemError, newId, toFields, type ItemJson } from "../protocol/codec.js";
-import { either, inGivenNames } from "../protocol/names.js";
+import { integer, itemError, newId, positive, rejectUnknown, toFilter, type ItemJson } from "../protocol/codec.js";
 import { FILTER_FIELDS, GET_WAIT_MS_MAX, type Filter, type TaskJson, type TaskState } from "../protocol/v1.js";
-import { nameOf, type QueueRef } from "../queue.js";
+import { nameOf, wholeQueue, withKind, type QueueRef } from "../queue.js";
 import { decodeClaimed, decodeTask, type ClaimedJson, type Task } from "../task.js";
 import { outcomeUnknown } from "../transport/retry.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
 import { ProducerCalls } from "./producer.js";
 
+/** Selects the tasks of a bulk action. A field that is present must not be empty, 0, `null` or `undefined`. */
+export type TaskFilter = Partial<Omit<Filter, "queue">>;
+
 export interface ClaimOptions extends CallOptions {
   /** Defaults to 1. */
   maxTasks?: number;
-  /** @deprecated Use `maxTasks`. */
-  tasksMax?: number;
   /** Long polling: how long to wait for the first task, at most a minute. */
   waitMs?: number;
   /** Defaults to each task's own lease duration. */
@@ -25,6 +25,7 @@ export interface ClaimOptions extends CallOptions {
   worker?: string;
 }
 
+/** A filter that is present must not be empty, 0, `null` or `undefined`. */
 export interface ListOptions
   extends
     CallOptions,
@@ -35,6 +36,12 @@ export interface ListOptions
   /** Include payloads and results. */
   full?: boolean;
   newestFirst?: boolean;
+}
+
+interface ActJson {
+  tasks: number;
+  more: boolean;
+  spared: number;
 }
 
 /** The calls that read, claim, settle and manage tasks. */
@@ -62,42 +69,42 @@ export class TaskCalls extends ProducerCalls {
     }
   }
 
-  /** Lists a queue's tasks that match all given options, in creation order or newest first. */
-  async *tasks<P, R>(queue: QueueRef<P, R>, options: ListOptions = {}): AsyncGenerator<Task<P, R>, void> {
-    const { full, states, labels, kind, group, error, payloadContains, fingerprint, sinceMs, beforeMs, newestFirst } =
-      options;
+  /** Lists a queue's tasks that match its kind and all given options, in creation order or newest first. */
+  async *tasks<P, R>(
+    queue: QueueRef<P, R>,
+    { full, newestFirst, signal, ...filter }: ListOptions = {},
+  ): AsyncGenerator<Task<P, R>, void> {
     const query = {
-      ...toFields({ kind, group, error, payloadContains, fingerprint, sinceMs, beforeMs }, FILTER_FIELDS),
+      ...toFilter(withKind(queue, filter), FILTER_FIELDS),
       view: full ? "FULL" : "BASIC",
-      states: states?.join(),
-      labels: labels?.join(),
-      newest_first: newestFirst ? true : undefined,
+      newest_first: newestFirst,
     };
-    for await (const page of this.pages<{ tasks: TaskJson[] }>(path`/queues/${nameOf(queue)}/tasks`, query, options)) {
+    const pages = this.pages<{ tasks: TaskJson[] }>(path`/queues/${nameOf(queue)}/tasks`, query, { signal });
+    for await (const page of pages) {
       yield* page.tasks.map(decodeTask<P, R>);
     }
   }
 
   /** Leases tasks from the first queue that has any. The caller must extend and settle them, as `Worker` does. */
   async claim<P, R>(queues: QueueRef<P, R> | QueueRef<P, R>[], options: ClaimOptions = {}): Promise<Task<P, R>[]> {
-    const { waitMs = 0, leaseMs = 0, worker, signal } = options;
-    const maxTasks = either(options, "maxTasks", "tasksMax") ?? 1;
+    const { maxTasks = 1, waitMs = 0, leaseMs, worker, signal, ...rest } = options;
+    rejectUnknown(rest);
     const body = {
-      queues: [queues].flat().map(nameOf),
+      queues: [queues].flat().map(wholeQueue),
       claim_id: newId(),
-      tasks_max: integer("tasksMax" in options ? "tasksMax" : "maxTasks", maxTasks),
-      lease_ms: integer("leaseMs", leaseMs),
+      max_tasks: positive("maxTasks", maxTasks),
+      lease_ms: positive("leaseMs", leaseMs),
       worker,
     };
     const request = { path: "/tasks:claim", body, waitMs: integer("waitMs", waitMs), signal };
-    const sent = this.transport.send<{ tasks: ClaimedJson[] }>({ method: "POST", ...request });
-    const { tasks } = await sent.catch(inGivenNames([options], { maxTasks: "tasksMax" }));
+    const { tasks } = await this.transport.send<{ tasks: ClaimedJson[] }>({ method: "POST", ...request });
     return tasks.map(decodeClaimed<P, R>);
   }
 
   /** Renews a task's lease, optionally reports progress, and returns the lease duration in milliseconds. */
   async extend(task: TaskLease, options: { leaseMs?: number; progress?: string } & CallOptions = {}): Promise<number> {
-    const body = { lease_token: String(task.leaseToken), ...encodeRenewal(options.leaseMs, options.progress).fields };
+    const { fields } = encodeRenewal(positive("leaseMs", options.leaseMs), options.progress);
+    const body = { lease_token: String(task.leaseToken), ...fields };
     return (await this.post<{ lease_ms: number }>(path`/tasks/${task.id}:extend`, body, options)).lease_ms;
   }
 
@@ -107,13 +114,17 @@ export class TaskCalls extends ProducerCalls {
   }
 
   /** Fails a claimed task. It is retried with backoff, unless `discard` dead-letters it. */
-  async fail(task: TaskLease, message: string, options: FailureOptions & CallOptions = {}): Promise<void> {
-    await this.#settleOne(task, new Failure(message, options), options);
+  async fail(
+    task: TaskLease,
+    message: string,
+    { signal, ...options }: FailureOptions & CallOptions = {},
+  ): Promise<void> {
+    await this.#settleOne(task, new Failure(message, options), { signal });
   }
 
   /** Returns a claimed task to its queue, without using an attempt. */
-  async release(task: TaskLease, options: ReleaseOptions & CallOptions = {}): Promise<void> {
-    await this.#settleOne(task, new Release(options), options);
+  async release(task: TaskLease, { signal, ...options }: ReleaseOptions & CallOptions = {}): Promise<void> {
+    await this.#settleOne(task, new Release(options), { signal });
   }
 
   async #settleOne(task: TaskLease, outcome: Outcome, call: CallOptions): Promise<void> {
@@ -138,8 +149,8 @@ export class TaskCalls extends ProducerCalls {
   }
 
   /**
-   * Cancels a task. A running handler's signal is aborted in about a second. Given a workflow's id, this cancels only
-   * its last step: see `cancelWorkflow`.
+   * Cancels a task. A running handler's signal is aborted in about a second, and a bulk retry skips a dead letter.
+   * Given a workflow's id, this cancels only its last step: see `cancelWorkflow`.
    */
   async cancel(id: string, call: CallOptions = {}): Promise<void> {
     const response = await this.post<{ workflow_continues?: boolean }>(path`/tasks/${id}:cancel`, {}, call);
@@ -165,25 +176,23 @@ export class TaskCalls extends ProducerCalls {
   }
 
   /**
-   * Retries, cancels or deletes all matching tasks of a queue, and returns their number. An empty filter value is an
-   * error, unless `allowEmpty` makes it count as not given.
+   * Retries, cancels or deletes a queue's tasks that match its kind and the filter, and returns their number.
+   * Cancelling or deleting every task needs `all: true`.
    */
   async act(
     action: "RUN" | "CANCEL" | "DELETE",
     queue: QueueRef,
-    { signal, allowEmpty, ...given }: Partial<Omit<Filter, "queue">> & { allowEmpty?: boolean } & CallOptions = {},
+    { signal, ...filter }: TaskFilter & CallOptions = {},
   ): Promise<number> {
-    const matching: Record<string, unknown> = {};
-    for (const [name, value] of Object.entries<unknown>(given)) {
-      const isEmpty = value === "" || value === null || (Array.isArray(value) && value.length === 0);
-      if (isEmpty && !allowEmpty) throw new RangeError(`${name} must not be empty: that would select every task`);
-      matching[name] = isEmpty ? undefined : value;
-    }
-    const body = { action, filter: toFields({ ...matching, queue: nameOf(queue) }, FILTER_FIELDS) };
+    const name = nameOf(queue);
+    const body = { action, filter: { ...toFilter(withKind(queue, filter), FILTER_FIELDS), queue: name } };
     for (let changed = 0; ;) {
-      const { tasks, more } = await this.post<{ tasks: number; more: boolean }>("/tasks:act", body, { signal });
+      const { tasks, more, spared } = await this.post<ActJson>("/tasks:act", body, { signal });
       changed += tasks;
-      if (!more) return changed;
+      if (more) continue;
+      const why = action === "RUN" ? "they have expired" : "a workflow still needs them";
+      if (spared) this.transport.logger.warn(`skipped ${spared} tasks of queue ${name}, because ${why}`);
+      return changed;
     }
   }
 }

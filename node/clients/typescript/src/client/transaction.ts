@@ -1,8 +1,8 @@
 // Records, and the conditions and effects of a transaction.
 
+import { ConflictError } from "../errors.js";
 import { encodeOutcome, leaseJson, settleJson, type Outcome, type TaskLease } from "../outcome.js";
-import { encode, integer, parseJson, withJson, type Body } from "../protocol/codec.js";
-import { either } from "../protocol/names.js";
+import { encode, lifetime, parseJson, positive, rejectUnknown, withJson, type Body } from "../protocol/codec.js";
 import * as v1 from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import type { NewTask } from "../task.js";
@@ -30,8 +30,6 @@ export interface AcquireOptions {
   leaseMs?: number;
   /** Delete the record when the lease ends. */
   ephemeral?: boolean;
-  /** @deprecated Use `ephemeral`. */
-  drop?: boolean;
 }
 
 /** A change in a transaction. Its first field names the operation and its target. */
@@ -43,14 +41,18 @@ export type Effect =
   | ({ create: QueueRef } & NewTask)
   | { settle: TaskLease; outcome: Outcome };
 
-/** The result of a transaction. */
-export interface Written {
-  /** Whether it committed. If not, nothing changed. */
-  done: boolean;
+/** The result of a transaction that committed. */
+export interface Committed {
   /** The revision of everything that it changed, and the token of each lease that it acquired. */
   revision: bigint;
   /** The new value of each counter. */
   added: number[];
+}
+
+/** The result of `tryWrite`. */
+export interface Written extends Committed {
+  /** Whether it committed. If not, nothing changed. */
+  done: boolean;
   /** The conflicting records that exist. */
   found: KeyValue[];
 }
@@ -74,6 +76,27 @@ export function decodeWritten({ done, revision, added, found }: WrittenJson): Wr
   return withJson({ done, revision: BigInt(revision), added, found: found.map(decodeKeyValue) });
 }
 
+/** Returns the error for a transaction that did not commit. */
+export function conflict(effects: readonly Effect[], when: readonly Condition[], found: KeyValue[]): ConflictError {
+  const isOwn = (key: string) => when.some((one) => "token" in one && one.key === key);
+  const held = found.find(({ key, leaseToken }) => leaseToken && !isOwn(key));
+  if (held)
+    return new ConflictError("LEASE_HELD", `record ${held.key} is leased by ${held.holder || "another holder"}`, found);
+  // The store does not name a conflicting record that is missing.
+  const [first] = found;
+  const causes: string[] = [];
+  for (const one of when) {
+    if (!("key" in one && "revision" in one) || one.revision === (first?.revision ?? 0n)) continue;
+    if (!first) causes.push(`there is no record ${one.key}`);
+    else if (first.key === one.key) causes.push(`record ${one.key} has revision ${first.revision}`);
+  }
+  for (const one of effects) {
+    if ("add" in one && one.max !== undefined && one.add === (first?.key ?? one.add))
+      causes.push(`record ${one.add} would exceed ${one.max}`);
+  }
+  return new ConflictError("REVISION_MISMATCH", causes.join(", or ") || "the transaction did not commit", found);
+}
+
 export function encodeCondition(condition: Condition): Body {
   if ("id" in condition) return { lease: leaseJson(condition) };
   if ("token" in condition) return { lease: { key: condition.key, lease_token: String(condition.token) } };
@@ -82,20 +105,27 @@ export function encodeCondition(condition: Condition): Body {
 
 export function encodeEffect(effect: Exclude<Effect, { create: unknown }>): Body {
   if ("put" in effect) {
-    return { put: { key: effect.put, value: encode(effect.value), ttl_ms: integer("ttlMs", effect.ttlMs ?? 0) } };
+    const { put: key, value, ttlMs, ...rest } = effect;
+    rejectUnknown(rest);
+    return { put: { key, value: encode(value), ttl_ms: lifetime("ttlMs", ttlMs) } };
   }
   if ("add" in effect) {
-    const { add: key, by = 1, max, ttlMs = 0 } = effect;
+    const { add: key, by = 1, max, ttlMs, ...rest } = effect;
+    rejectUnknown(rest);
     const limit = max === undefined ? undefined : exact("max", max);
-    return { add: { key, by: exact("by", by), max: limit, ttl_ms: integer("ttlMs", ttlMs) } };
+    return { add: { key, by: exact("by", by), max: limit, ttl_ms: lifetime("ttlMs", ttlMs) } };
   }
   if ("acquire" in effect) {
-    const { acquire: key, holder, leaseMs = 0 } = effect;
-    const drop = either(effect, "ephemeral", "drop");
-    return { acquire: { key, holder, lease_ms: integer("leaseMs", leaseMs), drop } };
+    const { acquire: key, holder, leaseMs, ephemeral, ...rest } = effect;
+    rejectUnknown(rest);
+    return { acquire: { key, holder, lease_ms: positive("leaseMs", leaseMs), ephemeral } };
   }
   if ("settle" in effect) return { settle: settleJson(leaseJson(effect.settle), encodeOutcome(effect.outcome)) };
-  if ("delete" in effect) return { delete: { key: effect.delete } };
+  if ("delete" in effect) {
+    const { delete: key, ...rest } = effect;
+    rejectUnknown(rest);
+    return { delete: { key } };
+  }
   throw new TypeError("an effect must have one of put, delete, add, acquire, create and settle");
 }
 

@@ -1,4 +1,5 @@
-import { StoreError, TaskFailedError, hasReason } from "../errors.js";
+import { StoreError, TaskFailedError } from "../errors.js";
+import { toFilter } from "../protocol/codec.js";
 import { decodeListedWorkflow } from "../protocol/v1.js";
 import type { ListedWorkflow, ListedWorkflowJson, TaskJson, TaskState, WorkflowStatus } from "../protocol/v1.js";
 import { isIn, nameOf, type QueueRef } from "../queue.js";
@@ -19,12 +20,18 @@ export interface Workflow {
   state: TaskState;
   /** With their payloads and results. A step comes before those that it waits for. */
   steps: Task[];
-  /** What the workflow is doing, such as `STUCK`. Like the next two, it requires feature level 10. */
-  status?: WorkflowStatus;
+  /** What the workflow is doing, such as `STUCK`. */
+  status: WorkflowStatus;
   /** Id of a dead-lettered step, or else of a retrying one, or empty. */
-  failingStep?: string;
+  failingStep: string;
   /** The first 256 bytes of that step's error. */
-  failingError?: string;
+  failingError: string;
+}
+
+/** A field that is present must not be empty or `undefined`. */
+interface WorkflowFilter {
+  states?: readonly TaskState[];
+  statuses?: readonly WorkflowStatus[];
 }
 
 /** Flags a first step if no step has a flag, or the store would take the steps for plain dependencies. */
@@ -52,42 +59,21 @@ export class WorkflowCalls extends RecordCalls {
     if (effects.length > STEPS_MAX) {
       throw new StoreError("TOO_LARGE", `a workflow can have at most ${STEPS_MAX} steps, got ${effects.length}`);
     }
-    if (existOk && generatedIds?.includes(last.id))
-      throw new TypeError("existOk needs an explicit id on the last step");
-    await (existOk ? this.writeStepsOnce(effects, call) : this.writeSteps(effects, call));
-    return last.id;
-  }
-
-  /** @internal */
-  protected async writeSteps(effects: Steps["effects"], call: CallOptions): Promise<void> {
-    const flagged = marked(effects);
+    if (existOk && generatedIds.includes(last.id)) throw new TypeError("existOk needs an explicit id on the last step");
     try {
-      await this.write(flagged, call);
-    } catch (error) {
-      // Stores below feature level 8 reject the flag.
-      const mayBeFlag = hasReason(error, "FEATURE_NOT_ACTIVE") || hasReason(error, "INVALID_FIELD");
-      if (flagged === effects || !mayBeFlag) throw error;
-      await this.write(effects, call);
-    }
-  }
-
-  /** @internal */
-  protected async writeStepsOnce(effects: Steps["effects"], call: CallOptions): Promise<void> {
-    try {
-      await this.writeSteps(effects, call);
+      await this.write(marked(effects), call);
     } catch (error) {
       const isDuplicate = error instanceof StoreError && error.reason === "DUPLICATE";
       // Any other id is that of a task which holds a step's unique key.
-      if (!isDuplicate || !effects.map<unknown>(({ id }) => id).includes(error.facts.id)) throw error;
+      if (!existOk || !isDuplicate || !effects.map<unknown>(({ id }) => id).includes(error.facts.id)) throw error;
     }
+    return last.id;
   }
 
-  /** Lists the workflows, newest first. `statuses`, such as `STUCK`, requires feature level 10. */
-  async *workflows(
-    options: { states?: readonly TaskState[]; statuses?: readonly WorkflowStatus[] } & CallOptions = {},
-  ): AsyncGenerator<ListedWorkflow, void> {
-    const query = { states: options.states?.join(), statuses: options.statuses?.join() || undefined };
-    for await (const page of this.pages<{ workflows: ListedWorkflowJson[] }>("/workflows", query, options)) {
+  /** Lists the workflows, newest first. */
+  async *workflows({ signal, ...filter }: WorkflowFilter & CallOptions = {}): AsyncGenerator<ListedWorkflow, void> {
+    const query = toFilter(filter, { states: "states", statuses: "statuses" });
+    for await (const page of this.pages<{ workflows: ListedWorkflowJson[] }>("/workflows", query, { signal })) {
       yield* page.workflows.map(decodeListedWorkflow);
     }
   }
@@ -131,14 +117,10 @@ export class WorkflowCalls extends RecordCalls {
   }
 
   async #read(id: string, children: boolean, call: CallOptions): Promise<Workflow> {
-    type Page = Pick<Workflow, "id" | "state"> & ListedWorkflowJson & { steps: TaskJson[] };
-    const workflow: Workflow = { id, state: "RUNNING", steps: [] };
-    for await (const page of this.pages<Page>(path`/workflows/${id}`, { children, view: "FULL" }, call)) {
-      [workflow.id, workflow.state] = [page.id, page.state];
-      const { status, failingStep, failingError } = decodeListedWorkflow(page);
-      Object.assign(workflow, { status, failingStep, failingError });
-      workflow.steps.push(...page.steps.map(decodeTask));
-    }
-    return workflow;
+    type Page = ListedWorkflowJson & { steps: TaskJson[] };
+    const pages = await Array.fromAsync(this.pages<Page>(path`/workflows/${id}`, { children, view: "FULL" }, call));
+    const { id: last, state, status, failingStep, failingError } = decodeListedWorkflow(pages.at(-1) ?? {});
+    const steps = pages.flatMap((page) => page.steps.map(decodeTask));
+    return { id: last, state, status, failingStep, failingError, steps };
   }
 }

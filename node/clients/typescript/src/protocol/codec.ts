@@ -1,8 +1,8 @@
-import { randomUUID } from "node:crypto";
+import { randomUUIDv7 } from "node:crypto";
 import { types } from "node:util";
-import { unixMs } from "../clock.js";
 import type { StoreError } from "../errors.js";
-import { givenTwice, rejection } from "./names.js";
+import { parse, stringify, withRawIntegers } from "./json.js";
+import { rejection } from "./rejection.js";
 
 export const JSON_TYPE = "application/json";
 
@@ -16,42 +16,11 @@ export function itemError({ reason, message }: { reason: string; message: string
   return rejection(reason, message);
 }
 
-type Replacer = (key: string, value: unknown) => unknown;
-
 /** Encodes a payload, result or value as Base64: bytes unchanged, `undefined` as empty, and anything else as JSON. */
-export function encode(value: unknown, replacer?: Replacer): string {
+export function encode(value: unknown): string {
   if (value === undefined) return "";
   if (types.isUint8Array(value)) return Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64");
-  return Buffer.from(stringify(value, replacer)).toString("base64");
-}
-
-function stringify(value: unknown, replacer?: Replacer): string {
-  const text = JSON.stringify(value, replacer) as string | undefined;
-  if (text === undefined) throw new TypeError(`a ${typeof value} cannot be serialized as JSON`);
-  return text;
-}
-
-/** Rejects a `Set` or `Map`, whose content JSON would drop. */
-export function encodePayload(payload: unknown): string {
-  if (payload === undefined || types.isUint8Array(payload)) return encode(payload);
-  const text = stringify(payload);
-  // A replacer is slow, and such a value leaves `{}`.
-  if (text.includes("{}")) {
-    JSON.stringify(payload, (key, value: unknown) => {
-      if (!types.isSet(value) && !types.isMap(value)) return value;
-      throw new TypeError(`payload${key && ` field ${key}`} is a Set or Map, which JSON cannot carry: send an array`);
-    });
-  }
-  return Buffer.from(text).toString("base64");
-}
-
-/** Turns a `bigint` into a decimal string, since a handler may return a revision from its last call. */
-export function encodeResult(result: unknown): string {
-  try {
-    return encode(result);
-  } catch {
-    return encode(result, (_, value) => (typeof value === "bigint" ? String(value) : value));
-  }
+  return Buffer.from(stringify(value)).toString("base64");
 }
 
 /** Lets `JSON.stringify` serialize a response. As on the wire, a `bigint` is a decimal string and bytes are Base64. */
@@ -60,9 +29,13 @@ export function withJson<T extends object>(response: T): T {
 }
 
 function toJSON(this: Body): Body {
-  const convert = (value: unknown) =>
-    typeof value === "bigint" ? String(value) : types.isUint8Array(value) ? encode(value) : value;
-  return Object.fromEntries(Object.entries(this).map(([key, value]) => [key, convert(value)]));
+  const json: Body = {};
+  for (const [key, value] of Object.entries(this)) {
+    if (types.isUint8Array(value)) json[key] = encode(value);
+    else if (key === "payload" || key === "result") json[key] = withRawIntegers(value);
+    else if (typeof value !== "function") json[key] = typeof value === "bigint" ? String(value) : value;
+  }
+  return json;
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -78,24 +51,34 @@ export function decode(bytes: Uint8Array, contentType: string): unknown {
 }
 
 export function parseJson(bytes: Uint8Array): unknown {
-  return bytes.length === 0 ? undefined : JSON.parse(utf8.decode(bytes));
+  return bytes.length === 0 ? undefined : parse(utf8.decode(bytes));
 }
 
 function isJson(contentType: string): boolean {
   return contentType === JSON_TYPE || /^\s*(application\/json|text\/json|[^;]*\+json)\s*(;|$)/i.test(contentType);
 }
 
-/** Renames options to their JSON fields. Only those given are sent, because older stores reject unknown fields. */
+/** Takes the options that remain after destructuring. In JavaScript, a misspelled one would otherwise be ignored. */
+export function rejectUnknown(rest: object): void {
+  toFields(rest, {});
+}
+
+/** Renames options to their JSON fields. Those that are `undefined` are left out. */
 export function toFields(options: object, fields: Readonly<Record<string, string>>): Body {
   const body: Body = {};
   for (const [option, value] of Object.entries(options)) {
     const field = Object.hasOwn(fields, option) ? fields[option] : undefined;
     if (field === undefined) throw new TypeError(`unknown option ${option}`);
     if (value === undefined) continue;
-    if (field in body) throw givenTwice(...Object.keys(options).filter((name) => fields[name] === field));
     body[field] = typeof value === "number" ? integer(option, value) : value;
   }
   return body;
+}
+
+/** Like `toFields`, but `undefined` is sent as `null`, which the store rejects. Leaving it out would match more. */
+export function toFilter(filter: object, fields: Readonly<Record<string, string>>): Body {
+  const entries = Object.entries(filter).map(([name, value]: [string, unknown]) => [name, value ?? null] as const);
+  return toFields(Object.fromEntries(entries), fields);
 }
 
 /** Rounds a number for the wire. JSON would turn `NaN` into `null`, which selects the default. */
@@ -106,9 +89,24 @@ export function integer(name: string, value: number): number {
   return Math.round(value);
 }
 
+/** Encodes an option for which 0 on the wire means that it was not given. */
+export function positive(name: string, value: number | undefined): number {
+  if (value === undefined) return 0;
+  if (integer(name, value) === 0) throw new RangeError(`${name} must be at least 1, got ${value}; or omit it`);
+  return Math.round(value);
+}
+
+/** Encodes a TTL or a pause. One that has run out lasts 1 ms, because 0 on the wire means forever. */
+export function lifetime(name: string, ms: number | undefined): number {
+  return positive(name, typeof ms === "number" ? Math.max(ms, 1) : ms);
+}
+
+/** Encodes a delay. One that was computed from a time may already be negative. */
+export function delay(name: string, ms: number): number {
+  return integer(name, Math.max(ms, 0));
+}
+
 /** Returns a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it. */
 export function newId(): string {
-  // `toString(16)` is slow for a number this large.
-  const time = BigInt(unixMs()).toString(16).padStart(12, "0");
-  return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
+  return randomUUIDv7();
 }

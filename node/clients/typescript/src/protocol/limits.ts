@@ -1,4 +1,4 @@
-// The store's checks of a new task, for where no store can make them in time: in the outbox and in tests.
+// The store's checks of a request, for where no store can make them in time: in the outbox and in tests.
 
 import { unixMs } from "../clock.js";
 import { StoreError } from "../errors.js";
@@ -11,10 +11,15 @@ const DETAILS_BYTES_MAX = 4_096;
 const TIME_MS_MIN = 1e11;
 const DEFAULTS = v1.decodeNewTask({});
 
+/** Turns a task's delay into a time, as the store does. */
+export function withStartTime(task: v1.NewTaskJson): v1.NewTaskJson {
+  return task.delay_ms ? { ...task, not_before_ms: unixMs() + task.delay_ms } : task;
+}
+
 /** Throws `INVALID_FIELD` or `TOO_LARGE` if the store would. */
 export function checkNewTask(queue: string, json: v1.NewTaskJson): void {
   const task = v1.decodeNewTask(json);
-  const { id, labels, notBeforeMs } = task;
+  const { id, labels, notBeforeMs, delayMs } = task;
   for (const [field, value] of Object.entries(task)) {
     const type = typeof DEFAULTS[field as keyof v1.NewTask];
     check(typeof value === type, field, `must be a ${type === "object" ? "list" : type}`);
@@ -30,11 +35,13 @@ export function checkNewTask(queue: string, json: v1.NewTaskJson): void {
     check(!!task.uniqueKey, "uniqueKey", "is required with uniqueRunning or replace");
   check(!(task.cleanup && task.needsSuccess), "cleanup", "must not be combined with needsSuccess");
   checkRange("priority", task.priority, 0, v1.NEW_TASK_PRIORITY_MAX);
-  checkRange("attemptsMax", task.maxAttempts ?? 0, 0, v1.NEW_TASK_ATTEMPTS_MAX);
+  checkRange("maxAttempts", task.maxAttempts, 0, v1.NEW_TASK_ATTEMPTS_MAX);
   checkRange("leaseMs", task.leaseMs, LEASE_MS_MIN, v1.NEW_TASK_LEASE_MS_MAX);
   const latestMs = unixMs() + v1.RELEASE_DELAY_MS_MAX;
   checkRange("notBeforeMs", notBeforeMs, TIME_MS_MIN, latestMs);
-  checkRange("startByMs", task.expiresMs ?? 0, notBeforeMs || TIME_MS_MIN, latestMs);
+  checkRange("delayMs", delayMs, 0, v1.NEW_TASK_DELAY_MS_MAX);
+  check(!(delayMs && notBeforeMs), "delayMs", "cannot be combined with notBeforeMs");
+  checkRange("expiresMs", task.expiresMs, Math.max(withStartTime(json).not_before_ms ?? 0, TIME_MS_MIN), latestMs);
   const labelsMax = v1.NEW_TASK_LABELS_MAX;
   check(
     labels.length <= labelsMax,
@@ -49,6 +56,13 @@ export function checkNewTask(queue: string, json: v1.NewTaskJson): void {
   checkSize("payload", task.payload, v1.NEW_TASK_PAYLOAD_BYTES_MAX);
   const details = labels.join("") + task.traceparent + task.tracestate;
   checkSize("labels, traceparent and tracestate together", details, DETAILS_BYTES_MAX);
+}
+
+/** Throws if the store would reject this update of settings for a 0. */
+export function checkSettings(update: object): void {
+  for (const [field, value] of Object.entries(update)) {
+    check(value !== 0, v1.OPTION_NAMES[field] ?? field, "must not be 0; null restores the default");
+  }
 }
 
 function checkText(field: string, text: string, bytesMax: number): void {
@@ -67,7 +81,5 @@ function checkRange(field: string, value: number, min: number, max: number): voi
 }
 
 function check(isValid: boolean, field: string, bound: string, reason = "INVALID_FIELD"): void {
-  if (isValid) return;
-  const [name = field] = Object.entries(v1.NEW_TASK_EARLIER_NAMES).find(([, earlier]) => earlier === field) ?? [];
-  throw new StoreError(reason, `${name} ${bound}`, { field, bound });
+  if (!isValid) throw new StoreError(reason, `${field} ${bound}`, { field, bound });
 }

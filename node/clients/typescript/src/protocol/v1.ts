@@ -1,7 +1,5 @@
 // Generated from the `.proto` files by `cargo xtask generate`. Do not edit.
 
-import { aliases, standardCopy } from "./aliases.js";
-
 export const NEW_TASK_KIND_BYTES_MAX = 128;
 export const NEW_TASK_PAYLOAD_BYTES_MAX = 1048576;
 export const NEW_TASK_CONTENT_TYPE_BYTES_MAX = 128;
@@ -12,6 +10,7 @@ export const NEW_TASK_UNIQUE_KEY_BYTES_MAX = 128;
 export const NEW_TASK_GROUP_BYTES_MAX = 128;
 export const NEW_TASK_LABELS_MAX = 8;
 export const NEW_TASK_LABELS_BYTES_MAX = 128;
+export const NEW_TASK_DELAY_MS_MAX = 315360000000;
 export const CREATE_BATCH_TASKS_MAX = 1000;
 export const CLAIM_QUEUES_MAX = 128;
 export const CLAIM_TASKS_MAX = 1000;
@@ -67,21 +66,24 @@ export const ACQUIRE_RECORD_LEASE_MS_MAX = 86400000;
 export const ACQUIRE_RECORD_WAIT_MS_MAX = 60000;
 export const ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX = 128;
 export const WRITE_BATCH_WRITES_MAX = 256;
-export const QUEUE_RULES_ATTEMPTS_MAX = 1000;
-export const QUEUE_RULES_CRASHES_MAX = 1000;
-export const QUEUE_RULES_RETRY_MS_FIRST_MAX = 315360000000;
-export const QUEUE_RULES_RETRY_MS_MAX = 315360000000;
-export const QUEUE_RULES_STARTS_MAX = 1000000;
-export const QUEUE_RULES_STARTS_PER_MS_MAX = 86400000;
-export const QUEUE_RULES_KEEP_MS_MAX = 7776000000;
-export const QUEUE_RULES_KEEP_TASKS_MAX = 1000000;
-export const QUEUE_RULES_GROUP_STARTS_MAX = 1000000;
-export const QUEUE_RULES_GROUP_STARTS_PER_MS_MAX = 86400000;
-export const GROUP_LIMITS_STARTS_MAX = 1000000;
-export const GROUP_LIMITS_STARTS_PER_MS_MAX = 86400000;
+export const QUEUE_SETTINGS_ATTEMPTS_MAX = 1000;
+export const QUEUE_SETTINGS_LEASE_EXPIRATIONS_MAX = 1000;
+export const QUEUE_SETTINGS_BACKOFF_INITIAL_MS_MAX = 315360000000;
+export const QUEUE_SETTINGS_BACKOFF_MS_MAX = 315360000000;
+export const QUEUE_SETTINGS_RATE_LIMIT_MAX = 1000000;
+export const QUEUE_SETTINGS_RATE_PERIOD_MS_MAX = 86400000;
+export const QUEUE_SETTINGS_RETENTION_MS_MAX = 7776000000;
+export const QUEUE_SETTINGS_RETENTION_COUNT_MAX = 1000000;
+export const QUEUE_SETTINGS_GROUP_RATE_LIMIT_MAX = 1000000;
+export const QUEUE_SETTINGS_GROUP_RATE_PERIOD_MS_MAX = 86400000;
+export const UPDATE_QUEUE_RESET_MAX = 100;
+export const GROUP_SETTINGS_RATE_LIMIT_MAX = 1000000;
+export const GROUP_SETTINGS_RATE_PERIOD_MS_MAX = 86400000;
 export const LIST_GROUPS_GROUP_BYTES_MAX = 128;
 export const LIST_GROUPS_PAGE_SIZE_MAX = 1000;
 export const SET_GROUP_GROUP_BYTES_MAX = 128;
+export const UPDATE_GROUP_GROUP_BYTES_MAX = 128;
+export const UPDATE_GROUP_RESET_MAX = 100;
 export const PAUSE_GROUP_GROUP_BYTES_MAX = 128;
 export const PAUSE_GROUP_DURATION_MS_MAX = 315360000000;
 export const RESUME_GROUP_GROUP_BYTES_MAX = 128;
@@ -92,28 +94,32 @@ export const LIST_SCHEDULES_PAGE_SIZE_MAX = 1000;
 export const OPTION_NAMES: Partial<globalThis.Record<string, string>> = {
   after_key: "afterKey",
   after_revision: "afterRevision",
-  attempts_max: "maxAttempts",
+  backoff_initial_ms: "backoffInitialMs",
+  backoff_max_ms: "backoffMaxMs",
   before_ms: "beforeMs",
-  bytes_max: "maxBytes",
   claim_id: "claimId",
   content_type: "contentType",
-  crashes_max: "maxLeaseExpirations",
   delay_ms: "delayMs",
   duration_ms: "durationMs",
   every_ms: "everyMs",
+  expires_ms: "expiresMs",
   finished_before_ms: "finishedBeforeMs",
   finished_from_ms: "finishedFromMs",
-  group_running_max: "maxGroupConcurrency",
-  group_starts_max: "groupRateLimit",
-  group_starts_per_ms: "groupRatePeriodMs",
+  group_rate_limit: "groupRateLimit",
+  group_rate_period_ms: "groupRatePeriodMs",
   if_revision: "ifRevision",
-  keep_ms: "retentionMs",
   keep_payloads: "keepPayloads",
-  keep_tasks: "retentionCount",
   lease_ms: "leaseMs",
   lease_token: "leaseToken",
+  max_attempts: "maxAttempts",
   max_bytes: "maxBytes",
+  max_concurrency: "maxConcurrency",
+  max_group_concurrency: "maxGroupConcurrency",
+  max_lease_expirations: "maxLeaseExpirations",
+  max_lease_token: "maxLeaseToken",
   max_length: "maxLength",
+  max_revision: "maxRevision",
+  max_tasks: "maxTasks",
   min_revision: "minRevision",
   needs_success: "needsSuccess",
   newest_first: "newestFirst",
@@ -123,18 +129,15 @@ export const OPTION_NAMES: Partial<globalThis.Record<string, string>> = {
   pause_group: "pauseGroup",
   paused_by: "pausedBy",
   payload_contains: "payloadContains",
+  rate_limit: "rateLimit",
+  rate_period_ms: "ratePeriodMs",
   request_id: "requestId",
+  retention_count: "retentionCount",
+  retention_ms: "retentionMs",
   retry_after_ms: "retryAfterMs",
-  retry_ms_first: "backoffInitialMs",
-  retry_ms_max: "backoffMaxMs",
-  run_ms_max: "timeoutMs",
-  running_max: "maxConcurrency",
   since_ms: "sinceMs",
-  start_by_ms: "expiresMs",
-  starts_max: "rateLimit",
-  starts_per_ms: "ratePeriodMs",
-  tasks_max: "maxTasks",
   time_zone: "timeZone",
+  timeout_ms: "timeoutMs",
   ttl_ms: "ttlMs",
   unique_key: "uniqueKey",
   unique_running: "uniqueRunning",
@@ -163,12 +166,11 @@ export interface CreateResponseJson {
 }
 
 export function decodeCreateResponse(json: CreateResponseJson): CreateResponse {
-  const decoded: CreateResponse = {
+  return {
     id: json.id ?? "",
     revision: BigInt(json.revision ?? 0),
     existed: json.existed ?? false,
   };
-  return decoded;
 }
 
 /** Selects the tasks in a queue that match all given fields. */
@@ -176,36 +178,41 @@ export interface Filter {
   /** Queue to select tasks from. */
   queue: string;
   /**
-   * Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`,
-   * DISCARDED for any other retry, and otherwise all.
+   * Only tasks in these states. Defaults to RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`,
+   * to DISCARDED for any other retry, and otherwise to all.
    */
   states: TaskState[];
   /** Only tasks of this kind. At most 128 bytes, no control characters. */
-  kind: string;
+  kind: string | undefined;
   /** Unix time in milliseconds: only tasks that finished at or after it. */
-  finishedFromMs: number;
+  finishedFromMs: number | undefined;
   /** Unix time in milliseconds: only tasks that finished before it. */
-  finishedBeforeMs: number;
+  finishedBeforeMs: number | undefined;
   /** Only tasks that have all of these labels. At most 8 items. Each at most 128 bytes, no control characters. */
   labels: string[];
   /** Only tasks in this group. At most 128 bytes, no control characters. */
-  group: string;
+  group: string | undefined;
   /** Only tasks whose last error contains this text, ignoring ASCII case. At most 256 bytes. */
-  error: string;
+  error: string | undefined;
   /** Only tasks whose last error has this fingerprint, which identifies a failure group. */
-  fingerprint: string;
+  fingerprint: string | undefined;
   /**
    * Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
    * counts, or else its creation.
    */
-  sinceMs: number;
+  sinceMs: number | undefined;
   /**
    * Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure
    * counts, or else its creation.
    */
-  beforeMs: number;
+  beforeMs: number | undefined;
   /** Only tasks whose payload is still stored and contains this text, ignoring ASCII case. At most 256 bytes. */
-  payloadContains: string;
+  payloadContains: string | undefined;
+  /**
+   * Confirms a wide action: a cancel or delete of a whole queue, or a delete by since_ms or before_ms in every
+   * state.
+   */
+  all: boolean;
 }
 
 export interface FilterJson {
@@ -221,24 +228,25 @@ export interface FilterJson {
   since_ms?: number;
   before_ms?: number;
   payload_contains?: string;
+  all?: boolean;
 }
 
 export function decodeFilter(json: FilterJson): Filter {
-  const decoded: Filter = {
+  return {
     queue: json.queue ?? "",
     states: json.states ?? [],
-    kind: json.kind ?? "",
-    finishedFromMs: json.finished_from_ms ?? 0,
-    finishedBeforeMs: json.finished_before_ms ?? 0,
+    kind: json.kind,
+    finishedFromMs: json.finished_from_ms,
+    finishedBeforeMs: json.finished_before_ms,
     labels: json.labels ?? [],
-    group: json.group ?? "",
-    error: json.error ?? "",
-    fingerprint: json.fingerprint ?? "",
-    sinceMs: json.since_ms ?? 0,
-    beforeMs: json.before_ms ?? 0,
-    payloadContains: json.payload_contains ?? "",
+    group: json.group,
+    error: json.error,
+    fingerprint: json.fingerprint,
+    sinceMs: json.since_ms,
+    beforeMs: json.before_ms,
+    payloadContains: json.payload_contains,
+    all: json.all ?? false,
   };
-  return decoded;
 }
 
 export const FILTER_FIELDS = {
@@ -254,14 +262,13 @@ export const FILTER_FIELDS = {
   sinceMs: "since_ms",
   beforeMs: "before_ms",
   payloadContains: "payload_contains",
+  all: "all",
 };
 
 export interface Group {
   group: string;
   /** The group's own limits. */
-  readonly settings?: StandardGroupLimits;
-  /** @deprecated Use `settings`. */
-  limits: GroupLimits;
+  settings: GroupSettings;
   paused: boolean;
   /** Unix time in milliseconds at which a timed pause ends. */
   pausedUntilMs: number;
@@ -277,7 +284,7 @@ export interface Group {
 
 export interface GroupJson {
   group?: string;
-  limits?: GroupLimitsJson;
+  settings?: GroupSettingsJson;
   paused?: boolean;
   paused_until_ms?: number;
   unfinished?: number;
@@ -287,14 +294,10 @@ export interface GroupJson {
   waits_until_ms?: number;
 }
 
-export const GROUP_ALIASES = {
-  settings: standardCopy("limits", () => GROUP_LIMITS_EARLIER_NAMES),
-};
-
 export function decodeGroup(json: GroupJson): Group {
-  const decoded: Group = {
+  return {
     group: json.group ?? "",
-    limits: decodeGroupLimits(json.limits ?? {}),
+    settings: decodeGroupSettings(json.settings ?? {}),
     paused: json.paused ?? false,
     pausedUntilMs: json.paused_until_ms ?? 0,
     unfinished: json.unfinished ?? 0,
@@ -303,36 +306,10 @@ export function decodeGroup(json: GroupJson): Group {
     waitsFor: json.waits_for ?? "UNSPECIFIED",
     waitsUntilMs: json.waits_until_ms ?? 0,
   };
-  return Object.defineProperties(decoded, GROUP_ALIASES);
 }
 
 /** The limits of one group. 0 selects the queue's setting. */
-export interface GroupLimits {
-  /** Concurrency limit: the maximum number of running tasks. A FIFO group always runs one. */
-  maxConcurrency?: number;
-  /** @deprecated Use `maxConcurrency`. */
-  runningMax: number;
-  /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
-  rateLimit?: number;
-  /** @deprecated Use `rateLimit`. */
-  startsMax: number;
-  /**
-   * Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1 second. At
-   * most 1 day.
-   */
-  ratePeriodMs?: number;
-  /** @deprecated Use `ratePeriodMs`. */
-  startsPerMs: number;
-}
-
-export interface GroupLimitsJson {
-  running_max?: number;
-  starts_max?: number;
-  starts_per_ms?: number;
-}
-
-/** The limits of one group. 0 selects the queue's setting. */
-export interface StandardGroupLimits {
+export interface GroupSettings {
   /** Concurrency limit: the maximum number of running tasks. A FIFO group always runs one. */
   maxConcurrency: number;
   /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
@@ -344,32 +321,24 @@ export interface StandardGroupLimits {
   ratePeriodMs: number;
 }
 
-export const GROUP_LIMITS_EARLIER_NAMES = {
-  maxConcurrency: "runningMax",
-  rateLimit: "startsMax",
-  ratePeriodMs: "startsPerMs",
-} as const;
-
-export const GROUP_LIMITS_ALIASES = {
-  ...aliases(GROUP_LIMITS_EARLIER_NAMES),
-};
-
-export function decodeGroupLimits(json: GroupLimitsJson): GroupLimits {
-  const decoded: GroupLimits = {
-    runningMax: json.running_max ?? 0,
-    startsMax: json.starts_max ?? 0,
-    startsPerMs: json.starts_per_ms ?? 0,
-  };
-  return Object.defineProperties(decoded, GROUP_LIMITS_ALIASES);
+export interface GroupSettingsJson {
+  max_concurrency?: number;
+  rate_limit?: number;
+  rate_period_ms?: number;
 }
 
-export const GROUP_LIMITS_FIELDS = {
-  maxConcurrency: "running_max",
-  runningMax: "running_max",
-  rateLimit: "starts_max",
-  startsMax: "starts_max",
-  ratePeriodMs: "starts_per_ms",
-  startsPerMs: "starts_per_ms",
+export function decodeGroupSettings(json: GroupSettingsJson): GroupSettings {
+  return {
+    maxConcurrency: json.max_concurrency ?? 0,
+    rateLimit: json.rate_limit ?? 0,
+    ratePeriodMs: json.rate_period_ms ?? 0,
+  };
+}
+
+export const GROUP_SETTINGS_FIELDS = {
+  maxConcurrency: "max_concurrency",
+  rateLimit: "rate_limit",
+  ratePeriodMs: "rate_period_ms",
 };
 
 export interface ListedQueue {
@@ -380,9 +349,7 @@ export interface ListedQueue {
   recent: QueueSample[];
   paused: boolean;
   /** Whether the queue has non-default settings. */
-  hasSettings?: boolean;
-  /** @deprecated Use `hasSettings`. */
-  hasRules: boolean;
+  hasSettings: boolean;
   /** Queue length limit; 0 means unlimited. */
   maxLength: number;
   /** Queue size limit; 0 means unlimited. */
@@ -400,33 +367,24 @@ export interface ListedQueueJson {
   stats?: QueueStatsResponseJson;
   recent?: QueueSampleJson[];
   paused?: boolean;
-  has_rules?: boolean;
+  has_settings?: boolean;
   max_length?: number;
   max_bytes?: number;
   no_worker?: boolean;
 }
 
-export const LISTED_QUEUE_EARLIER_NAMES = {
-  hasSettings: "hasRules",
-} as const;
-
-export const LISTED_QUEUE_ALIASES = {
-  ...aliases(LISTED_QUEUE_EARLIER_NAMES),
-};
-
 export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
-  const decoded: ListedQueue = {
+  return {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     stats: decodeQueueStatsResponse(json.stats ?? {}),
     recent: (json.recent ?? []).map(decodeQueueSample),
     paused: json.paused ?? false,
-    hasRules: json.has_rules ?? false,
+    hasSettings: json.has_settings ?? false,
     maxLength: json.max_length ?? 0,
     maxBytes: json.max_bytes ?? 0,
     noWorker: json.no_worker ?? false,
   };
-  return Object.defineProperties(decoded, LISTED_QUEUE_ALIASES);
 }
 
 export interface ListedWorkflow {
@@ -466,7 +424,7 @@ export interface ListedWorkflowJson {
 }
 
 export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
-  const decoded: ListedWorkflow = {
+  return {
     id: json.id ?? "",
     queue: json.queue ?? "",
     state: json.state ?? "UNSPECIFIED",
@@ -478,7 +436,6 @@ export function decodeListedWorkflow(json: ListedWorkflowJson): ListedWorkflow {
     failingStep: json.failing_step ?? "",
     failingError: json.failing_error ?? "",
   };
-  return decoded;
 }
 
 export interface NewTask {
@@ -500,9 +457,7 @@ export interface NewTask {
    * Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over about 28
    * hours). At most 1,000.
    */
-  maxAttempts?: number;
-  /** @deprecated Use `maxAttempts`. */
-  attemptsMax: number;
+  maxAttempts: number;
   /**
    * Deduplication key: if a task with this key is already waiting in the queue, nothing is created and the
    * response has that task's id. At most 128 bytes, no control characters.
@@ -528,16 +483,12 @@ export interface NewTask {
    */
   labels: string[];
   /** Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout. */
-  timeoutMs?: number;
-  /** @deprecated Use `timeoutMs`. */
-  runMsMax: number;
+  timeoutMs: number;
   /**
    * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
    * means never.
    */
-  expiresMs?: number;
-  /** @deprecated Use `expiresMs`. */
-  startByMs: number;
+  expiresMs: number;
   /** Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried. */
   needsSuccess: boolean;
   /** Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes needs_success. */
@@ -547,6 +498,11 @@ export interface NewTask {
    * must come earlier in the same transaction, and its children later.
    */
   waitsWith: string;
+  /**
+   * Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes not_before_ms.
+   * At most 3,650 days.
+   */
+  delayMs: number;
   /** Trace context: the W3C traceparent header. */
   traceparent: string;
   /** Trace context: the W3C tracestate header. */
@@ -561,34 +517,25 @@ export interface NewTaskJson {
   priority?: number;
   not_before_ms?: number;
   lease_ms?: number;
-  attempts_max?: number;
+  max_attempts?: number;
   unique_key?: string;
   unique_running?: boolean;
   replace?: boolean;
   group?: string;
   parent?: string;
   labels?: string[];
-  run_ms_max?: number;
-  start_by_ms?: number;
+  timeout_ms?: number;
+  expires_ms?: number;
   needs_success?: boolean;
   cleanup?: boolean;
   waits_with?: string;
+  delay_ms?: number;
   traceparent?: string;
   tracestate?: string;
 }
 
-export const NEW_TASK_EARLIER_NAMES = {
-  maxAttempts: "attemptsMax",
-  timeoutMs: "runMsMax",
-  expiresMs: "startByMs",
-} as const;
-
-export const NEW_TASK_ALIASES = {
-  ...aliases(NEW_TASK_EARLIER_NAMES),
-};
-
 export function decodeNewTask(json: NewTaskJson): NewTask {
-  const decoded: NewTask = {
+  return {
     id: json.id ?? "",
     kind: json.kind ?? "",
     payload: fromBase64(json.payload ?? ""),
@@ -596,22 +543,22 @@ export function decodeNewTask(json: NewTaskJson): NewTask {
     priority: json.priority ?? 0,
     notBeforeMs: json.not_before_ms ?? 0,
     leaseMs: json.lease_ms ?? 0,
-    attemptsMax: json.attempts_max ?? 0,
+    maxAttempts: json.max_attempts ?? 0,
     uniqueKey: json.unique_key ?? "",
     uniqueRunning: json.unique_running ?? false,
     replace: json.replace ?? false,
     group: json.group ?? "",
     parent: json.parent ?? "",
     labels: json.labels ?? [],
-    runMsMax: json.run_ms_max ?? 0,
-    startByMs: json.start_by_ms ?? 0,
+    timeoutMs: json.timeout_ms ?? 0,
+    expiresMs: json.expires_ms ?? 0,
     needsSuccess: json.needs_success ?? false,
     cleanup: json.cleanup ?? false,
     waitsWith: json.waits_with ?? "",
+    delayMs: json.delay_ms ?? 0,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
-  return Object.defineProperties(decoded, NEW_TASK_ALIASES);
 }
 
 export const NEW_TASK_FIELDS = {
@@ -622,21 +569,19 @@ export const NEW_TASK_FIELDS = {
   priority: "priority",
   notBeforeMs: "not_before_ms",
   leaseMs: "lease_ms",
-  maxAttempts: "attempts_max",
-  attemptsMax: "attempts_max",
+  maxAttempts: "max_attempts",
   uniqueKey: "unique_key",
   uniqueRunning: "unique_running",
   replace: "replace",
   group: "group",
   parent: "parent",
   labels: "labels",
-  timeoutMs: "run_ms_max",
-  runMsMax: "run_ms_max",
-  expiresMs: "start_by_ms",
-  startByMs: "start_by_ms",
+  timeoutMs: "timeout_ms",
+  expiresMs: "expires_ms",
   needsSuccess: "needs_success",
   cleanup: "cleanup",
   waitsWith: "waits_with",
+  delayMs: "delay_ms",
   traceparent: "traceparent",
   tracestate: "tracestate",
 };
@@ -646,9 +591,7 @@ export interface Queue {
   queue: string;
   paused: boolean;
   /** Queue settings. */
-  readonly settings?: StandardQueueRules;
-  /** @deprecated Use `settings`. */
-  rules: QueueRules;
+  settings: QueueSettings;
   stats: QueueStatsResponse;
 }
 
@@ -656,136 +599,59 @@ export interface QueueJson {
   namespace?: string;
   queue?: string;
   paused?: boolean;
-  rules?: QueueRulesJson;
+  settings?: QueueSettingsJson;
   stats?: QueueStatsResponseJson;
 }
 
-export const QUEUE_ALIASES = {
-  settings: standardCopy("rules", () => QUEUE_RULES_EARLIER_NAMES),
-};
-
 export function decodeQueue(json: QueueJson): Queue {
-  const decoded: Queue = {
+  return {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     paused: json.paused ?? false,
-    rules: decodeQueueRules(json.rules ?? {}),
+    settings: decodeQueueSettings(json.settings ?? {}),
     stats: decodeQueueStatsResponse(json.stats ?? {}),
   };
-  return Object.defineProperties(decoded, QUEUE_ALIASES);
+}
+
+export interface QueueSample {
+  /** Age of the sample. */
+  agoMs: number;
+  available: number;
+  createdTotal: number;
+  completedTotal: number;
+  failedTotal: number;
+  retryable: number;
+  /** Attempts that have ended, and their total run time. Both restart from 0 when the member does. */
+  runsTotal: number;
+  runMsTotal: number;
+}
+
+export interface QueueSampleJson {
+  ago_ms?: number;
+  available?: number;
+  created_total?: number;
+  completed_total?: number;
+  failed_total?: number;
+  retryable?: number;
+  runs_total?: number;
+  run_ms_total?: number;
+}
+
+export function decodeQueueSample(json: QueueSampleJson): QueueSample {
+  return {
+    agoMs: json.ago_ms ?? 0,
+    available: json.available ?? 0,
+    createdTotal: json.created_total ?? 0,
+    completedTotal: json.completed_total ?? 0,
+    failedTotal: json.failed_total ?? 0,
+    retryable: json.retryable ?? 0,
+    runsTotal: json.runs_total ?? 0,
+    runMsTotal: json.run_ms_total ?? 0,
+  };
 }
 
 /** Queue settings. 0 selects the default, which is unlimited unless stated otherwise. */
-export interface QueueRules {
-  /**
-   * Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At
-   * most 1,000.
-   */
-  maxAttempts?: number;
-  /** @deprecated Use `maxAttempts`. */
-  attemptsMax: number;
-  /**
-   * Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if
-   * that is higher. At most 1,000.
-   */
-  maxLeaseExpirations?: number;
-  /** @deprecated Use `maxLeaseExpirations`. */
-  crashesMax: number;
-  /**
-   * Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second. At
-   * most 3,650 days.
-   */
-  backoffInitialMs?: number;
-  /** @deprecated Use `backoffInitialMs`. */
-  retryMsFirst: number;
-  /** Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. */
-  backoffMaxMs?: number;
-  /** @deprecated Use `backoffMaxMs`. */
-  retryMsMax: number;
-  /** Concurrency limit: the maximum number of running tasks, across all workers. */
-  maxConcurrency?: number;
-  /** @deprecated Use `maxConcurrency`. */
-  runningMax: number;
-  /** Concurrency limit per group: the maximum number of running tasks in each group. */
-  maxGroupConcurrency?: number;
-  /** @deprecated Use `maxGroupConcurrency`. */
-  groupRunningMax: number;
-  /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
-  rateLimit?: number;
-  /** @deprecated Use `rateLimit`. */
-  startsMax: number;
-  /** Rate limit period. Defaults to 1 second. At most 1 day. */
-  ratePeriodMs?: number;
-  /** @deprecated Use `ratePeriodMs`. */
-  startsPerMs: number;
-  /**
-   * Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner. At
-   * most 90 days.
-   */
-  retentionMs?: number;
-  /** @deprecated Use `retentionMs`. */
-  keepMs: number;
-  /**
-   * Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum. At most
-   * 1,000,000.
-   */
-  retentionCount?: number;
-  /** @deprecated Use `retentionCount`. */
-  keepTasks: number;
-  /**
-   * FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
-   * finishes. Can be changed only while the queue has no unfinished tasks.
-   */
-  ordered: boolean;
-  /**
-   * Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed
-   * it is rejected with QUEUE_FULL; retries and redrives never are.
-   */
-  maxLength: number;
-  /**
-   * Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is
-   * rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
-   */
-  maxBytes: number;
-  /**
-   * Rate limit per group: the maximum number of attempts that each group starts per period, in a sliding window.
-   * At most 1,000,000.
-   */
-  groupRateLimit?: number;
-  /** @deprecated Use `groupRateLimit`. */
-  groupStartsMax: number;
-  /** Period of the rate limit per group. Defaults to 1 second. At most 1 day. */
-  groupRatePeriodMs?: number;
-  /** @deprecated Use `groupRatePeriodMs`. */
-  groupStartsPerMs: number;
-  /**
-   * Keep the payloads of tasks that complete from now on, so that they can be searched and run again. They take
-   * only spare storage, and are the first history to be evicted.
-   */
-  keepPayloads: boolean;
-}
-
-export interface QueueRulesJson {
-  attempts_max?: number;
-  crashes_max?: number;
-  retry_ms_first?: number;
-  retry_ms_max?: number;
-  running_max?: number;
-  group_running_max?: number;
-  starts_max?: number;
-  starts_per_ms?: number;
-  keep_ms?: number;
-  keep_tasks?: number;
-  ordered?: boolean;
-  max_length?: number;
-  max_bytes?: number;
-  group_starts_max?: number;
-  group_starts_per_ms?: number;
-  keep_payloads?: boolean;
-}
-
-/** Queue settings. 0 selects the default, which is unlimited unless stated otherwise. */
-export interface StandardQueueRules {
+export interface QueueSettings {
   /**
    * Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At
    * most 1,000.
@@ -850,115 +716,64 @@ export interface StandardQueueRules {
   keepPayloads: boolean;
 }
 
-export const QUEUE_RULES_EARLIER_NAMES = {
-  maxAttempts: "attemptsMax",
-  maxLeaseExpirations: "crashesMax",
-  backoffInitialMs: "retryMsFirst",
-  backoffMaxMs: "retryMsMax",
-  maxConcurrency: "runningMax",
-  maxGroupConcurrency: "groupRunningMax",
-  rateLimit: "startsMax",
-  ratePeriodMs: "startsPerMs",
-  retentionMs: "keepMs",
-  retentionCount: "keepTasks",
-  groupRateLimit: "groupStartsMax",
-  groupRatePeriodMs: "groupStartsPerMs",
-} as const;
+export interface QueueSettingsJson {
+  max_attempts?: number;
+  max_lease_expirations?: number;
+  backoff_initial_ms?: number;
+  backoff_max_ms?: number;
+  max_concurrency?: number;
+  max_group_concurrency?: number;
+  rate_limit?: number;
+  rate_period_ms?: number;
+  retention_ms?: number;
+  retention_count?: number;
+  ordered?: boolean;
+  max_length?: number;
+  max_bytes?: number;
+  group_rate_limit?: number;
+  group_rate_period_ms?: number;
+  keep_payloads?: boolean;
+}
 
-export const QUEUE_RULES_ALIASES = {
-  ...aliases(QUEUE_RULES_EARLIER_NAMES),
-};
-
-export function decodeQueueRules(json: QueueRulesJson): QueueRules {
-  const decoded: QueueRules = {
-    attemptsMax: json.attempts_max ?? 0,
-    crashesMax: json.crashes_max ?? 0,
-    retryMsFirst: json.retry_ms_first ?? 0,
-    retryMsMax: json.retry_ms_max ?? 0,
-    runningMax: json.running_max ?? 0,
-    groupRunningMax: json.group_running_max ?? 0,
-    startsMax: json.starts_max ?? 0,
-    startsPerMs: json.starts_per_ms ?? 0,
-    keepMs: json.keep_ms ?? 0,
-    keepTasks: json.keep_tasks ?? 0,
+export function decodeQueueSettings(json: QueueSettingsJson): QueueSettings {
+  return {
+    maxAttempts: json.max_attempts ?? 0,
+    maxLeaseExpirations: json.max_lease_expirations ?? 0,
+    backoffInitialMs: json.backoff_initial_ms ?? 0,
+    backoffMaxMs: json.backoff_max_ms ?? 0,
+    maxConcurrency: json.max_concurrency ?? 0,
+    maxGroupConcurrency: json.max_group_concurrency ?? 0,
+    rateLimit: json.rate_limit ?? 0,
+    ratePeriodMs: json.rate_period_ms ?? 0,
+    retentionMs: json.retention_ms ?? 0,
+    retentionCount: json.retention_count ?? 0,
     ordered: json.ordered ?? false,
     maxLength: json.max_length ?? 0,
     maxBytes: json.max_bytes ?? 0,
-    groupStartsMax: json.group_starts_max ?? 0,
-    groupStartsPerMs: json.group_starts_per_ms ?? 0,
+    groupRateLimit: json.group_rate_limit ?? 0,
+    groupRatePeriodMs: json.group_rate_period_ms ?? 0,
     keepPayloads: json.keep_payloads ?? false,
   };
-  return Object.defineProperties(decoded, QUEUE_RULES_ALIASES);
 }
 
-export const QUEUE_RULES_FIELDS = {
-  maxAttempts: "attempts_max",
-  attemptsMax: "attempts_max",
-  maxLeaseExpirations: "crashes_max",
-  crashesMax: "crashes_max",
-  backoffInitialMs: "retry_ms_first",
-  retryMsFirst: "retry_ms_first",
-  backoffMaxMs: "retry_ms_max",
-  retryMsMax: "retry_ms_max",
-  maxConcurrency: "running_max",
-  runningMax: "running_max",
-  maxGroupConcurrency: "group_running_max",
-  groupRunningMax: "group_running_max",
-  rateLimit: "starts_max",
-  startsMax: "starts_max",
-  ratePeriodMs: "starts_per_ms",
-  startsPerMs: "starts_per_ms",
-  retentionMs: "keep_ms",
-  keepMs: "keep_ms",
-  retentionCount: "keep_tasks",
-  keepTasks: "keep_tasks",
+export const QUEUE_SETTINGS_FIELDS = {
+  maxAttempts: "max_attempts",
+  maxLeaseExpirations: "max_lease_expirations",
+  backoffInitialMs: "backoff_initial_ms",
+  backoffMaxMs: "backoff_max_ms",
+  maxConcurrency: "max_concurrency",
+  maxGroupConcurrency: "max_group_concurrency",
+  rateLimit: "rate_limit",
+  ratePeriodMs: "rate_period_ms",
+  retentionMs: "retention_ms",
+  retentionCount: "retention_count",
   ordered: "ordered",
   maxLength: "max_length",
   maxBytes: "max_bytes",
-  groupRateLimit: "group_starts_max",
-  groupStartsMax: "group_starts_max",
-  groupRatePeriodMs: "group_starts_per_ms",
-  groupStartsPerMs: "group_starts_per_ms",
+  groupRateLimit: "group_rate_limit",
+  groupRatePeriodMs: "group_rate_period_ms",
   keepPayloads: "keep_payloads",
 };
-
-export interface QueueSample {
-  /** Age of the sample. */
-  agoMs: number;
-  available: number;
-  createdTotal: number;
-  completedTotal: number;
-  failedTotal: number;
-  retryable: number;
-  /** Attempts that have ended, and their total run time. Both restart from 0 when the member does. */
-  runsTotal: number;
-  runMsTotal: number;
-}
-
-export interface QueueSampleJson {
-  ago_ms?: number;
-  available?: number;
-  created_total?: number;
-  completed_total?: number;
-  failed_total?: number;
-  retryable?: number;
-  runs_total?: number;
-  run_ms_total?: number;
-}
-
-export function decodeQueueSample(json: QueueSampleJson): QueueSample {
-  const decoded: QueueSample = {
-    agoMs: json.ago_ms ?? 0,
-    available: json.available ?? 0,
-    createdTotal: json.created_total ?? 0,
-    completedTotal: json.completed_total ?? 0,
-    failedTotal: json.failed_total ?? 0,
-    retryable: json.retryable ?? 0,
-    runsTotal: json.runs_total ?? 0,
-    runMsTotal: json.run_ms_total ?? 0,
-  };
-  return decoded;
-}
 
 export interface QueueStatsResponse {
   scheduled: number;
@@ -975,9 +790,7 @@ export interface QueueStatsResponse {
   /** Failed attempts. */
   failedTotal: number;
   /** Lease expirations. */
-  leaseExpirationsTotal?: number;
-  /** @deprecated Use `leaseExpirationsTotal`. */
-  abandonedTotal: number;
+  leaseExpirationsTotal: number;
   discardedTotal: number;
   payloadBytes: number;
   /** Queue latency: how long the oldest available task has been claimable. */
@@ -998,7 +811,7 @@ export interface QueueStatsResponseJson {
   created_total?: number;
   completed_total?: number;
   failed_total?: number;
-  abandoned_total?: number;
+  lease_expirations_total?: number;
   discarded_total?: number;
   payload_bytes?: number;
   oldest_available_ms?: number;
@@ -1007,16 +820,8 @@ export interface QueueStatsResponseJson {
   unfinished_bytes?: number;
 }
 
-export const QUEUE_STATS_RESPONSE_EARLIER_NAMES = {
-  leaseExpirationsTotal: "abandonedTotal",
-} as const;
-
-export const QUEUE_STATS_RESPONSE_ALIASES = {
-  ...aliases(QUEUE_STATS_RESPONSE_EARLIER_NAMES),
-};
-
 export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueStatsResponse {
-  const decoded: QueueStatsResponse = {
+  return {
     scheduled: json.scheduled ?? 0,
     available: json.available ?? 0,
     running: json.running ?? 0,
@@ -1026,7 +831,7 @@ export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueSta
     createdTotal: json.created_total ?? 0,
     completedTotal: json.completed_total ?? 0,
     failedTotal: json.failed_total ?? 0,
-    abandonedTotal: json.abandoned_total ?? 0,
+    leaseExpirationsTotal: json.lease_expirations_total ?? 0,
     discardedTotal: json.discarded_total ?? 0,
     payloadBytes: json.payload_bytes ?? 0,
     oldestAvailableMs: json.oldest_available_ms ?? 0,
@@ -1034,7 +839,6 @@ export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueSta
     pending: json.pending ?? 0,
     unfinishedBytes: json.unfinished_bytes ?? 0,
   };
-  return Object.defineProperties(decoded, QUEUE_STATS_RESPONSE_ALIASES);
 }
 
 export interface Record {
@@ -1067,7 +871,7 @@ export interface RecordJson {
 }
 
 export function decodeRecord(json: RecordJson): Record {
-  const decoded: Record = {
+  return {
     key: json.key ?? "",
     value: fromBase64(json.value ?? ""),
     revision: BigInt(json.revision ?? 0),
@@ -1076,7 +880,6 @@ export function decodeRecord(json: RecordJson): Record {
     leaseToken: BigInt(json.lease_token ?? 0),
     leaseMs: json.lease_ms ?? 0,
   };
-  return decoded;
 }
 
 export interface Schedule {
@@ -1114,7 +917,7 @@ export interface ScheduleJson {
 }
 
 export function decodeSchedule(json: ScheduleJson): Schedule {
-  const decoded: Schedule = {
+  return {
     namespace: json.namespace ?? "",
     name: json.name ?? "",
     queue: json.queue ?? "",
@@ -1128,7 +931,6 @@ export function decodeSchedule(json: ScheduleJson): Schedule {
     lastId: json.last_id ?? "",
     pausedBy: json.paused_by ?? "",
   };
-  return decoded;
 }
 
 export interface StepCount {
@@ -1142,11 +944,10 @@ export interface StepCountJson {
 }
 
 export function decodeStepCount(json: StepCountJson): StepCount {
-  const decoded: StepCount = {
+  return {
     state: json.state ?? "UNSPECIFIED",
     steps: json.steps ?? 0,
   };
-  return decoded;
 }
 
 export interface Task {
@@ -1162,17 +963,13 @@ export interface Task {
   /** Lease duration. */
   leaseMs: number;
   /** Maximum attempts before the task is dead-lettered. */
-  maxAttempts?: number;
-  /** @deprecated Use `maxAttempts`. */
-  attemptsMax: number;
+  maxAttempts: number;
   /** Current state. DISCARDED is the dead-letter state. */
   state: TaskState;
   /** Number of failed attempts, plus the one that is running or has succeeded. */
   attempts: number;
   /** Number of lease expirations. */
-  leaseExpirations?: number;
-  /** @deprecated Use `leaseExpirations`. */
-  abandonments: number;
+  leaseExpirations: number;
   /** Unix time in milliseconds at which the task was created. */
   createdMs: number;
   /** Unix time in milliseconds at which the task finished. */
@@ -1207,16 +1004,12 @@ export interface Task {
   progress: string;
   labels: string[];
   /** Timeout of each attempt; 0 means no timeout. */
-  timeoutMs?: number;
-  /** @deprecated Use `timeoutMs`. */
-  runMsMax: number;
+  timeoutMs: number;
   /**
    * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
    * means never.
    */
-  expiresMs?: number;
-  /** @deprecated Use `expiresMs`. */
-  startByMs: number;
+  expiresMs: number;
   /** Whether the task runs only if all its children complete. */
   needsSuccess: boolean;
   /** Unix time in milliseconds at which the latest attempt started, if known. */
@@ -1250,10 +1043,10 @@ export interface TaskJson {
   priority?: number;
   not_before_ms?: number;
   lease_ms?: number;
-  attempts_max?: number;
+  max_attempts?: number;
   state?: TaskState;
   attempts?: number;
-  abandonments?: number;
+  lease_expirations?: number;
   created_ms?: number;
   finished_ms?: number;
   lease_token?: string;
@@ -1271,8 +1064,8 @@ export interface TaskJson {
   worker?: string;
   progress?: string;
   labels?: string[];
-  run_ms_max?: number;
-  start_by_ms?: number;
+  timeout_ms?: number;
+  expires_ms?: number;
   needs_success?: boolean;
   started_ms?: number;
   last_worker?: string;
@@ -1285,19 +1078,8 @@ export interface TaskJson {
   tracestate?: string;
 }
 
-export const TASK_EARLIER_NAMES = {
-  maxAttempts: "attemptsMax",
-  leaseExpirations: "abandonments",
-  timeoutMs: "runMsMax",
-  expiresMs: "startByMs",
-} as const;
-
-export const TASK_ALIASES = {
-  ...aliases(TASK_EARLIER_NAMES),
-};
-
 export function decodeTask(json: TaskJson): Task {
-  const decoded: Task = {
+  return {
     namespace: json.namespace ?? "",
     queue: json.queue ?? "",
     id: json.id ?? "",
@@ -1307,10 +1089,10 @@ export function decodeTask(json: TaskJson): Task {
     priority: json.priority ?? 0,
     notBeforeMs: json.not_before_ms ?? 0,
     leaseMs: json.lease_ms ?? 0,
-    attemptsMax: json.attempts_max ?? 0,
+    maxAttempts: json.max_attempts ?? 0,
     state: json.state ?? "UNSPECIFIED",
     attempts: json.attempts ?? 0,
-    abandonments: json.abandonments ?? 0,
+    leaseExpirations: json.lease_expirations ?? 0,
     createdMs: json.created_ms ?? 0,
     finishedMs: json.finished_ms ?? 0,
     leaseToken: BigInt(json.lease_token ?? 0),
@@ -1328,8 +1110,8 @@ export function decodeTask(json: TaskJson): Task {
     worker: json.worker ?? "",
     progress: json.progress ?? "",
     labels: json.labels ?? [],
-    runMsMax: json.run_ms_max ?? 0,
-    startByMs: json.start_by_ms ?? 0,
+    timeoutMs: json.timeout_ms ?? 0,
+    expiresMs: json.expires_ms ?? 0,
     needsSuccess: json.needs_success ?? false,
     startedMs: json.started_ms ?? 0,
     lastWorker: json.last_worker ?? "",
@@ -1341,7 +1123,6 @@ export function decodeTask(json: TaskJson): Task {
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
-  return Object.defineProperties(decoded, TASK_ALIASES);
 }
 
 /** The error of a failed attempt. */
@@ -1363,13 +1144,12 @@ export interface TaskErrorJson {
 }
 
 export function decodeTaskError(json: TaskErrorJson): TaskError {
-  const decoded: TaskError = {
+  return {
     failedMs: json.failed_ms ?? 0,
     message: json.message ?? "",
     startedMs: json.started_ms ?? 0,
     worker: json.worker ?? "",
   };
-  return decoded;
 }
 
 /** A newer store may add values. */
@@ -1395,7 +1175,8 @@ export type Wait =
   | "QUEUE_LIMIT"
   | "GROUP_LIMIT"
   | "RATE"
-  | "TURN";
+  | "TURN"
+  | "ISOLATION";
 
 /** What a workflow is doing. The first status that applies is reported. A newer store may add values. */
 export type WorkflowStatus =

@@ -150,12 +150,11 @@ class Connection {
     const { resolve, overdueEnd } = current;
     current.timer = setTimeout(() => this.#onTimeout(text), overdueEnd - performance.now());
     [current.deadline, current.overdueEnd] = [overdueEnd, 0];
-    const ended = new Promise<void>((resolveEnded) => {
-      current.resolve = (received) => {
-        overdue.received = received;
-        resolveEnded();
-      };
-    });
+    const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<undefined>();
+    current.resolve = (received) => {
+      overdue.received = received;
+      resolveEnded(undefined);
+    };
     const overdue: Overdue = { failure: "lost", text, ended, close: () => this.#fail(text) };
     resolve(overdue);
   }
@@ -268,8 +267,7 @@ export class Connections {
   }
 
   #keep(endpoint: Endpoint, connection: Connection): void {
-    const idle = this.#idle.get(endpoint) ?? [];
-    this.#idle.set(endpoint, idle);
+    const idle = this.#idle.getOrInsert(endpoint, []);
     idle.push(connection);
     while (idle.length > IDLE_MAX || idle[0]?.isReusable === false) idle.shift()?.close();
     this.#sweeper ??= setTimeout(() => this.close(), IDLE_MS).unref();

@@ -3,8 +3,8 @@
 // Every request is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token. The ids
 // are set before the first attempt, so a request with an unknown outcome can be retried on any member.
 
-import { StoreError, hasReason } from "../errors.js";
-import { rejection } from "../protocol/names.js";
+import { StoreError, hasReason, isVersionMismatch } from "../errors.js";
+import { rejection } from "../protocol/rejection.js";
 import type { NoResponse } from "./connections.js";
 import type { Response } from "./http1.js";
 
@@ -74,7 +74,7 @@ function parseProblem(text: string): StoreError | undefined {
 
 /** Whether an error leaves open what became of an earlier attempt. */
 export function isInconclusive(error: unknown): boolean {
-  return !hasReason(error, ...CONCLUSIVE);
+  return !hasReason(error, ...CONCLUSIVE) || isVersionMismatch(error);
 }
 
 /** Returns the error to throw when an earlier attempt may have taken effect. */

@@ -1,9 +1,14 @@
 import { readFileSync } from "node:fs";
 import { createSecureContext, type SecureContext } from "node:tls";
+import { rejectUnknown } from "../protocol/codec.js";
+import { withMounted } from "./credentials.js";
 
 const DEFAULT_PORT = 7400;
 
-/** How to connect to a store. Each option defaults to its environment variable, such as `TASKSTORE_CA_FILE`. */
+/**
+ * How to connect to a store. Each option defaults to its environment variable, such as `TASKSTORE_CA_FILE`, and then
+ * to the mounted Secret.
+ */
 export interface ConnectionOptions {
   /** Client endpoints as `host:port`, in a list or separated by commas. Defaults to `localhost:7400`. */
   endpoints?: string | readonly string[];
@@ -37,25 +42,38 @@ export interface Settings extends Omit<ConnectionOptions, "endpoints"> {
 
 /** Merges the options with the environment, and throws if the result is invalid. */
 export function resolveSettings(options: ConnectionOptions): Settings {
+  const { endpoints, namespace, caFile, serverName, certificateFile, keyFile, tokenFile, ...rest } = options;
+  rejectUnknown(rest);
   const variable = (name: string) => process.env[`TASKSTORE_${name}`] || undefined;
-  const caFile = options.caFile ?? variable("CA_FILE");
-  const given = options.endpoints ?? variable("ENDPOINTS") ?? `localhost:${DEFAULT_PORT}`;
+  const found = withMounted({
+    endpoints: endpoints ?? nonEmptyVariable("TASKSTORE_ENDPOINTS"),
+    caFile: caFile ?? variable("CA_FILE"),
+    tokenFile: tokenFile ?? variable("TOKEN_FILE"),
+  });
+  const [given, ca] = [found.endpoints ?? `localhost:${DEFAULT_PORT}`, found.caFile];
   const settings = {
-    endpoints: (typeof given === "string" ? given.split(",") : given).map((one) => parseEndpoint(one.trim(), !!caFile)),
-    namespace: options.namespace ?? variable("NAMESPACE") ?? "default",
-    caFile,
-    serverName: options.serverName ?? variable("SERVER_NAME"),
-    certificateFile: options.certificateFile ?? variable("CERTIFICATE_FILE"),
-    keyFile: options.keyFile ?? variable("KEY_FILE"),
-    tokenFile: options.tokenFile ?? variable("TOKEN_FILE"),
+    endpoints: (typeof given === "string" ? given.split(",") : given).map((one) => parseEndpoint(one.trim(), !!ca)),
+    namespace: namespace ?? nonEmptyVariable("TASKSTORE_NAMESPACE") ?? "default",
+    caFile: ca,
+    serverName: serverName ?? variable("SERVER_NAME"),
+    certificateFile: certificateFile ?? variable("CERTIFICATE_FILE"),
+    keyFile: keyFile ?? variable("KEY_FILE"),
+    tokenFile: found.tokenFile,
   };
   if (settings.endpoints.length === 0) throw new TypeError("endpoints must not be empty");
+  if (!settings.namespace) throw new TypeError("namespace must not be empty");
   if (!settings.certificateFile !== !settings.keyFile) {
     throw new TypeError("a certificate file and its key file must be given together");
   }
   if (settings.endpoints.some((endpoint) => endpoint.tls)) loadSecureContext(settings);
   else if (settings.certificateFile) throw new TypeError("a client certificate requires TLS: set a CA file");
   return settings;
+}
+
+/** Falling back to the default would reach another store, or another tenant's data. */
+function nonEmptyVariable(name: string): string | undefined {
+  if (process.env[name] === "") throw new TypeError(`${name} must not be empty: give it a value, or unset it`);
+  return process.env[name];
 }
 
 function parseEndpoint(given: string, hasCa: boolean): Endpoint {

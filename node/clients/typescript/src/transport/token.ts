@@ -4,9 +4,7 @@ import { performance } from "../clock.js";
 import { StoreError } from "../errors.js";
 import type { Endpoint } from "./settings.js";
 
-/** Where the operator mounts the token in sidecar mode. */
-const DEFAULT_PATH = "/var/run/secrets/taskstore/token";
-/** How long the default file is assumed to stay missing. A pod has it from the start, or never. */
+/** How long a missing file is assumed to stay missing. Most clients of an open store have none. */
 const MISSING_MS = 1_000;
 
 /** A bearer token in a file that Kubernetes rotates. */
@@ -16,18 +14,18 @@ export class TokenFile {
   #token = "";
   #missingUntil = 0;
 
-  constructor(path?: string) {
-    this.#path = path || DEFAULT_PATH;
+  constructor(path = "") {
+    this.#path = path;
   }
 
   /** Returns the current token, or "" if there is none or it would cross a network unencrypted. */
   tokenFor({ tls, host }: Endpoint): string {
-    if (performance.now() < this.#missingUntil) return "";
+    if (!this.#path || performance.now() < this.#missingUntil) return "";
     const isLoopback = host === "localhost" || host === "::1" || (host.startsWith("127.") && isIPv4(host));
     if (!tls && !isLoopback) return "";
     try {
       const file = statSync(this.#path, { throwIfNoEntry: false });
-      if (!file && this.#path === DEFAULT_PATH) this.#missingUntil = performance.now() + MISSING_MS;
+      if (!file) this.#missingUntil = performance.now() + MISSING_MS;
       if (!file) return "";
       const version = `${file.ino} ${file.mtimeMs} ${file.size}`;
       if (version !== this.#version) [this.#token, this.#version] = [readFileSync(this.#path, "utf8").trim(), version];
@@ -45,6 +43,6 @@ export class TokenFile {
 
   /** Makes the next call read the file even if it looks unchanged. */
   invalidate(): void {
-    this.#version = "";
+    [this.#version, this.#missingUntil] = ["", 0];
   }
 }

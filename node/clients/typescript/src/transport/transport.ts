@@ -1,5 +1,5 @@
 import { performance, sleep } from "../clock.js";
-import { StoreError } from "../errors.js";
+import { StoreError, isVersionMismatch } from "../errors.js";
 import type { Logger } from "../logger.js";
 import { newId, type Body } from "../protocol/codec.js";
 import { Connections, type Overdue, type Received } from "./connections.js";
@@ -10,6 +10,8 @@ import { Lanes, endsWait, type Lane, type Polled } from "./slots.js";
 import { TokenFile } from "./token.js";
 
 export const NAMESPACES_PATH = "/v1/namespaces";
+/** A store that has other field names rejects this before it acts. */
+const VERSION_QUERY = "?api_version=2";
 /** The cluster's epoch. A member from an earlier one rejects the request instead of serving stale data. */
 const INCARNATION_HEADER = "taskstore-incarnation";
 /** Timeout of one attempt before failing over. Capped at half of the deadline. */
@@ -29,10 +31,11 @@ const REQUEST_BYTES_MAX = 8 << 20;
 /** A request that is still failing after this long logs one warning. */
 const WARN_AFTER_MS = 1_000;
 
-export type Query = Record<string, string | number | boolean | undefined>;
+/** Parameters that are `undefined` are not sent, `null` is sent as empty, and a list is joined with commas. */
+export type Query = Record<string, unknown>;
 
 export interface Request {
-  readonly method: "GET" | "POST" | "PUT" | "DELETE";
+  readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Relative to the namespace, unless it is `NAMESPACES_PATH`. */
   readonly path: string;
   readonly body?: Body;
@@ -241,12 +244,13 @@ export class Transport {
         this.#token.invalidate();
         continue;
       }
+      // During a rolling update, the next call may reach a member of the right version.
+      if (isVersionMismatch(failed.error)) this.#reconnect(endpoint);
       if (failed.next === "final") throw failed.error;
       if (failed.next === "tls") tlsFailures.add(endpoint);
       if (failed.next !== "retry") {
-        // A new connection lets a Service choose another member.
-        if ("status" in received) this.#connections.close(endpoint);
-        this.#failOver(endpoint);
+        if ("status" in received) this.#reconnect(endpoint);
+        else this.#failOver(endpoint);
       }
       if (request.isFastPath || wait.overdue?.some(finalResponse)) throw failed.error;
       const pauseMs = backoff.after(failed, Buffer.byteLength(message), Math.random());
@@ -266,12 +270,17 @@ export class Transport {
     if (endpoints[this.#current] === from) this.#current = (this.#current + 1) % endpoints.length;
   }
 
+  /** Fails over with a new connection, which lets a Service choose another member. */
+  #reconnect(from: Endpoint): void {
+    this.#connections.close(from);
+    this.#failOver(from);
+  }
+
   /** Moves away from a member that a follower read has found unhealthy. */
   #leave(endpoint: Endpoint): void {
     if (performance.now() < this.#nextMove) return;
     this.#nextMove = performance.now() + MOVE_INTERVAL_MS;
-    this.#connections.close(endpoint);
-    this.#failOver(endpoint);
+    this.#reconnect(endpoint);
   }
 
   #raiseIncarnation(seen: number): void {
@@ -291,15 +300,13 @@ export class Transport {
       throw new StoreError("TOO_LARGE", `the request has ${length} bytes, but the limit is ${REQUEST_BYTES_MAX}`);
     }
     const base = path === NAMESPACES_PATH ? "" : this.#base;
-    const target = base + path + (body ? "" : encodeQuery({ ...query, ...wait, ...view }));
+    const target = base + path + VERSION_QUERY + (body ? "" : encodeQuery({ ...query, ...wait, ...view }));
     const token = this.#token.tokenFor(endpoint);
     const incarnation = Atomics.load(this.incarnation, 0);
     return (
       `${method} ${target} HTTP/1.1\r\nhost: ${endpoint.authority}\r\n` +
       (token ? `authorization: Bearer ${token}\r\n` : "") +
       (incarnation ? `${INCARNATION_HEADER}: ${incarnation}\r\n` : "") +
-      // Without it, a full store responds to a batch with item errors, which have no facts.
-      (path.endsWith(":batch") ? "prefer: handling=strict\r\n" : "") +
       (body ? `content-type: application/json\r\ncontent-length: ${length}\r\n` : "") +
       `\r\n${content}`
     );
@@ -312,11 +319,10 @@ export function path(parts: TemplateStringsArray, ...names: string[]): string {
   return parts.reduce((built, part, at) => built + encodeURIComponent(names[at - 1] ?? "") + part);
 }
 
+/** Encodes the parameters that follow the first. */
 function encodeQuery(query: Query): string {
-  const pairs = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined || value === "" ? [] : [`${name}=${encodeURIComponent(value)}`],
-  );
-  return pairs.length > 0 ? `?${pairs.join("&")}` : "";
+  const given = Object.entries(query).filter(([, value]) => value !== undefined);
+  return given.map(([name, value]) => `&${name}=${encodeURIComponent([value].join())}`).join("");
 }
 
 /** Whether it is a small write or a single read, which a healthy store serves at once. */

@@ -20,7 +20,7 @@ const HEARTBEAT_MS = 1_000;
 /** Three long polls. */
 const SILENCE_MS_MAX = 30_000;
 
-export interface EngineOptions extends Pick<ThreadData, "name" | "leaseMs" | "blockedMaxMs"> {
+export interface EngineOptions extends Pick<ThreadData, "name" | "leaseMs" | "maxBlockedMs"> {
   readonly concurrency: number;
   readonly graceMs: number;
 }
@@ -47,7 +47,7 @@ export class Engine {
   readonly #running = new Map<Ticket, Attempt>();
   #waiting: Waiting[] = [];
   #outcomes: [Ticket, Settle][] = [];
-  #claim?: { tasksMax: number; sentAt: number };
+  #claim?: { maxTasks: number; sentAt: number };
   #phase: "running" | "draining" | "finishing" = "running";
   #isTurnScheduled = false;
   #shutdownTimer?: NodeJS.Timeout;
@@ -66,7 +66,7 @@ export class Engine {
     // The application's flags and preloaded modules are not meant for this thread.
     this.#thread = new Thread(THREAD_SOURCE, { eval: true, workerData, execArgv: [], env: {} });
     const beat = () => this.#send({ type: "heartbeat" });
-    const beating = setInterval(beat, Math.min(HEARTBEAT_MS, options.blockedMaxMs / 10));
+    const beating = setInterval(beat, Math.min(HEARTBEAT_MS, options.maxBlockedMs / 10));
     this.done = this.#listen().finally(async () => {
       clearInterval(beating);
       clearTimeout(this.#shutdownTimer);
@@ -120,7 +120,7 @@ export class Engine {
         const sentAt = this.#claim?.sentAt ?? 0;
         this.#waiting.push(...tasks.map((json, index) => ({ json, ticket: first + index, handover, index, sentAt })));
         this.#weights.record(tasks.map(({ task }) => task.queue));
-        this.#prefetch.claimed(tasks.length === this.#claim?.tasksMax, sentAt, performance.now());
+        this.#prefetch.claimed(tasks.length === this.#claim?.maxTasks, sentAt, performance.now());
         this.#claim = undefined;
         this.#healthyAt = performance.now();
         this.#scheduleTurn();
@@ -161,10 +161,10 @@ export class Engine {
   }
 
   #requestClaim(): void {
-    const tasksMax = this.#prefetch.capacity(this.options.concurrency - this.#running.size, this.#waiting.length);
-    if (this.#claim || tasksMax === 0) return;
-    this.#claim = { tasksMax, sentAt: performance.now() };
-    this.#send({ type: "claim", queues: this.#weights.order(), tasksMax });
+    const maxTasks = this.#prefetch.capacity(this.options.concurrency - this.#running.size, this.#waiting.length);
+    if (this.#claim || maxTasks === 0) return;
+    this.#claim = { maxTasks, sentAt: performance.now() };
+    this.#send({ type: "claim", queues: this.#weights.order(), maxTasks });
   }
 
   #fillSlots(): void {

@@ -1,48 +1,27 @@
 import type { Store } from "../client/store.js";
 import { describe, errorInfo, isError } from "../error-info.js";
-import type { Lenient, None } from "../lenient.js";
-import { Failure, RELEASE, Release, encodeOutcome, type Settle } from "../outcome.js";
+import { Failure, RELEASE, encodeOutcome, requestedOutcome, type Settle } from "../outcome.js";
 import { EXTEND_PROGRESS_BYTES_MAX } from "../protocol/v1.js";
-import type { ClaimedTask, Task } from "../task.js";
+import type { Task } from "../task.js";
 
-export interface HandlerContext {
+/** What a worker passes to a handler beside its task. */
+export interface WorkerContext {
   /** Aborted on a cancellation, a lost lease, a timeout (with a `TimeoutError`), or the end of the grace period. */
   readonly signal: AbortSignal;
   /** Reports progress of up to 4 KiB within a second. A retry finds it in `task.progress`. */
   readonly setProgress: (progress: string) => void;
-}
-
-/** The context that a worker passes. A handler that needs no store is easier to call with a `HandlerContext`. */
-export interface WorkerContext extends HandlerContext {
   /** The worker's store. In a test, that is the test's store. */
   readonly store: Store;
 }
 
 /** Processes a task. What it returns is the task's result, and what it throws fails the attempt. */
-export type Handler<Payload = unknown, Result = unknown, Context = HandlerContext> = (
-  task: Task<Payload, Result>,
-  context: Context,
-) => Result | Promise<Result>;
-
-/** A handler that may use its worker's store. */
 export type WorkerHandler<Payload = unknown, Result = unknown> = (
-  task: ClaimedTask<Payload, Result>,
+  task: Task<Payload, Result>,
   context: WorkerContext,
 ) => Result | Promise<Result>;
 
-/** Wraps every attempt, for tracing or metrics. `next` runs the handler. A caller may omit `context`. */
-export interface Middleware {
-  <D>(task: Task, next: () => Promise<unknown>, ...none: None<D>): Promise<unknown>;
-  <D>(
-    task: Task,
-    next: () => Promise<unknown>,
-    context: Lenient<HandlerContext, D>,
-    ...none: None<D>
-  ): Promise<unknown>;
-}
-
-/** `Middleware` whose callers must pass the context. */
-export type ContextMiddleware = (task: Task, next: () => Promise<unknown>, context: HandlerContext) => Promise<unknown>;
+/** Wraps every attempt, for tracing or metrics. `next` runs the handler. */
+export type Middleware = (task: Task, next: () => Promise<unknown>, context: WorkerContext) => Promise<unknown>;
 
 /** One run of a handler. */
 export class Attempt implements WorkerContext {
@@ -74,11 +53,12 @@ export class Attempt implements WorkerContext {
   async run(handler: WorkerHandler, task: Task): Promise<Settle> {
     let result;
     try {
-      result = await handler(task as ClaimedTask, this);
+      result = await handler(task, this);
       // As JSON, an error would be an empty object, and the task would count as completed.
       if (isError(result)) throw result;
     } catch (error) {
-      if (error instanceof Failure || error instanceof Release) return encodeOutcome(error);
+      const requested = requestedOutcome(error);
+      if (requested) return requested;
       // Libraries wrap the signal's reason in their own errors, so any error counts as the abort.
       const reason = this.#controller?.signal.reason as Error | undefined;
       if (reason && reason.name !== "TimeoutError") return RELEASE;

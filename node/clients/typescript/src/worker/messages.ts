@@ -5,7 +5,7 @@
 //
 //   engine: claim ──────────▶ wait for a slot ─▶ handler runs ─▶ settle
 //   thread:   └─▶ claim ─▶ renew after each third of the lease ───┴─▶ settle in batches
-//                            ├─ no slot within a second, or a handler has paused its group ─▶ release
+//                            ├─ no slot within a second, or its queue or group is paused ─▶ release
 //                            └─ timeout or lost lease ─▶ abort the handler's signal
 
 import type { LogFields, Logger } from "../logger.js";
@@ -17,7 +17,7 @@ export interface ThreadData {
   readonly incarnation: Uint32Array;
   readonly name: string;
   readonly leaseMs: number;
-  readonly blockedMaxMs: number;
+  readonly maxBlockedMs: number;
 }
 
 /** Numbers the tasks that a worker has claimed. An id would be ambiguous, since a task can be claimed again. */
@@ -25,7 +25,7 @@ export type Ticket = number;
 
 /** From the engine to the thread. */
 export type Command =
-  | { type: "claim"; queues: string[]; tasksMax: number }
+  | { type: "claim"; queues: string[]; maxTasks: number }
   | { type: "progress"; ticket: Ticket; progress: string }
   | { type: "settle"; outcomes: [Ticket, Settle][] }
   | { type: "heartbeat" }
@@ -49,4 +49,8 @@ export function newHandover(tasks: number): Uint8Array {
 /** Succeeds once per task: for the engine, which starts it, or for the thread, which gives it up. */
 export function take(handover: Uint8Array, index: number): boolean {
   return Atomics.exchange(handover, index, 1) === 0;
+}
+
+export function isTaken(handover: Uint8Array, index: number): boolean {
+  return Atomics.load(handover, index) !== 0;
 }

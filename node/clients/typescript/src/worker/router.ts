@@ -1,6 +1,5 @@
-import { unixMs } from "../clock.js";
 import type { Logger } from "../logger.js";
-import { Failure, Release, Unhandled } from "../outcome.js";
+import { Failure, Unhandled } from "../outcome.js";
 import { CLAIM_QUEUES_MAX } from "../protocol/v1.js";
 import { defaultsOf, hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
 import { withJson } from "../protocol/codec.js";
@@ -45,7 +44,7 @@ export class Router {
     const byKind = this.#queues.get(task.queue)?.byKind;
     const handler = byKind?.get(task.kind) ?? byKind?.get("") ?? (() => this.#unhandled(task));
     const { middleware } = this;
-    return middleware ? middleware(task, async () => await handler(task, context), context) : handler(task, context);
+    return middleware ? middleware(task, () => Promise.try(handler, task, context), context) : handler(task, context);
   };
 
   #unhandled(task: Task): never {
@@ -54,7 +53,7 @@ export class Router {
     if (this.failUnknownKinds || waitedMs >= UNKNOWN_KIND_MS) throw new Failure(message);
     this.logger?.warn(`${message}; task ${task.id} waits for another worker`);
     const delayMs = Math.min(Math.max(waitedMs / 10, 1_000), 60_000);
-    throw task.unhandledMs === undefined ? new Release({ delayMs }) : new Unhandled({ delayMs });
+    throw new Unhandled({ delayMs });
   }
 }
 
@@ -62,9 +61,9 @@ export class Router {
 const UNKNOWN_KIND_MS = 3_600_000;
 
 /** Returns how long a task has waited for a handler, in milliseconds. */
-function waited({ unhandledMs, createdMs, notBeforeMs, attempts, error }: Task, message: string): number {
-  // An older store does not keep track.
-  if (unhandledMs === undefined) return unixMs() - Math.max(createdMs, notBeforeMs);
+function waited({ unhandledMs, attempts, error }: Task, message: string): number {
+  // The task is from a test helper, so no other worker will come for it.
+  if (unhandledMs === undefined) return UNKNOWN_KIND_MS;
   // Otherwise every attempt would wait for another hour.
   return attempts > 1 && error === message ? UNKNOWN_KIND_MS : unhandledMs;
 }

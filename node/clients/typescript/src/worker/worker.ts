@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { Store } from "../client/store.js";
-import { either } from "../protocol/names.js";
+import { positive, rejectUnknown } from "../protocol/codec.js";
 import { CLAIM_LEASE_MS_MAX, CLAIM_WORKER_BYTES_MAX } from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import { Engine, type EngineOptions } from "./engine.js";
@@ -21,8 +21,6 @@ export interface WorkerOptions {
   graceMs?: number;
   /** How long leases are renewed while the event loop is blocked. Defaults to 5 minutes. */
   maxBlockedMs?: number;
-  /** @deprecated Use `maxBlockedMs`. */
-  blockedMaxMs?: number;
   /** Shown on running tasks. It must differ between processes. Defaults to the host name with a random suffix. */
   name?: string;
   middleware?: Middleware;
@@ -40,16 +38,25 @@ export class Worker {
   #engine?: Engine;
 
   constructor(store = new Store(), options: WorkerOptions = {}) {
-    const { concurrency = 10, leaseMs = 0, graceMs = 25_000, name = defaultName() } = options;
-    const maxBlockedMs = either(options, "maxBlockedMs", "blockedMaxMs") ?? 300_000;
+    const {
+      concurrency = 10,
+      leaseMs,
+      graceMs = 25_000,
+      maxBlockedMs = 300_000,
+      name = defaultName(),
+      middleware,
+      failUnknownKinds,
+      ...rest
+    } = options;
+    rejectUnknown(rest);
     const { read } = new TextEncoder().encodeInto(name, new Uint8Array(CLAIM_WORKER_BYTES_MAX));
     this.store = store;
-    this.router = new Router(options.middleware, store.transport.logger, options.failUnknownKinds);
+    this.router = new Router(middleware, store.transport.logger, failUnknownKinds);
     this.#options = {
       concurrency: Math.floor(within("concurrency", concurrency, 1, 1_000_000)),
-      leaseMs: Math.round(within("leaseMs", leaseMs, 0, CLAIM_LEASE_MS_MAX)),
+      leaseMs: within("leaseMs", positive("leaseMs", leaseMs), 0, CLAIM_LEASE_MS_MAX),
       graceMs: within("graceMs", graceMs, 0, TIMER_MS_MAX),
-      blockedMaxMs: within("blockedMaxMs" in options ? "blockedMaxMs" : "maxBlockedMs", maxBlockedMs, 100, Infinity),
+      maxBlockedMs: within("maxBlockedMs", maxBlockedMs, 100, Infinity),
       name: name.slice(0, read),
     };
   }
@@ -62,8 +69,9 @@ export class Worker {
   handle<P, R>(
     queue: QueueRef<P, R>,
     handler: NoInfer<WorkerHandler<P, R>>,
-    { weight }: { weight?: number } = {},
+    { weight, ...rest }: { weight?: number } = {},
   ): this {
+    rejectUnknown(rest);
     if (this.#engine) throw new Error("handlers must be registered before the worker runs");
     this.router.add(queue, handler as WorkerHandler, weight);
     return this;

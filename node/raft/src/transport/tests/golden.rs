@@ -164,8 +164,7 @@ fn raft_messages_keep_their_bytes() {
         applied_index: 300,
         disk: DiskReport::Recovered,
     };
-    golden(recovered.for_version(3), "ac0203");
-    golden(recovered.for_version(4), "ac0204");
+    golden(recovered, "ac0204");
     golden(DeltaWanted { after_seq: 300 }, "ac02");
     golden(
         VoteArgs {

@@ -331,15 +331,22 @@ fn a_name_without_a_port_means_the_peer_port() {
 }
 
 #[tokio::test]
-async fn an_older_member_negotiates_its_own_version() {
+async fn members_agree_on_the_highest_version_that_both_support() {
     let (authority, server) = start().await;
-    let older = Hello {
-        version_max: VERSION_MIN,
+    let two = authority.member(id(2)).unwrap();
+    let offer = |version_max| Hello {
+        version_min: 1,
+        version_max,
         ..hello(id(2))
     };
-    let two = authority.member(id(2)).unwrap();
-    let frame = greet(&server, &two, &older).await;
-    assert_eq!(frame.tag, Tag::Welcome);
-    let welcome = decode_whole::<Welcome>(frame.tag, frame.body).unwrap();
-    assert_eq!(welcome.version, VERSION_MIN);
+    for version_max in [VERSION_MAX, VERSION_MAX + 1] {
+        let frame = greet(&server, &two, &offer(version_max)).await;
+        assert_eq!(frame.tag, Tag::Welcome);
+        let welcome = decode_whole::<Welcome>(frame.tag, frame.body).unwrap();
+        assert_eq!(welcome.version, VERSION_MAX);
+    }
+    let frame = greet(&server, &two, &offer(VERSION_MIN - 1)).await;
+    assert_eq!(frame.tag, Tag::Reject);
+    let reject = decode_whole::<Reject>(frame.tag, frame.body).unwrap();
+    assert_eq!(reject.cause, RejectCause::Version);
 }

@@ -125,7 +125,7 @@ impl Store {
         let request = v1::SetQueueRequest {
             namespace: NAMESPACE.into(),
             queue: queue.into(),
-            rules: Some(v1::QueueRules {
+            settings: Some(v1::QueueSettings {
                 max_length,
                 ..Default::default()
             }),
@@ -138,7 +138,7 @@ impl Store {
         let request = v1::ClaimRequest {
             namespace: NAMESPACE.into(),
             queues: vec![queue.into()],
-            tasks_max: 500,
+            max_tasks: 500,
             lease_ms: 3_600_000,
             wait_ms: 1_000,
             ..Default::default()
@@ -150,11 +150,10 @@ impl Store {
     /// Removes every trace of these tasks, as retention does.
     pub async fn delete(&self, ids: impl IntoIterator<Item = String>) {
         let request = v1::ActRequest {
-            workflow: String::new(),
             namespace: NAMESPACE.into(),
             ids: ids.into_iter().collect(),
             action: v1::Action::Delete.into(),
-            filter: None,
+            ..Default::default()
         };
         if !request.ids.is_empty() {
             self.client.call(request).await.unwrap();

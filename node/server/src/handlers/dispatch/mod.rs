@@ -124,11 +124,6 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the latest level while the member is not ready.
-    pub(crate) fn level(&self) -> Level {
-        self.backend.feature_level().unwrap_or(Level::LATEST)
-    }
-
     pub fn store_id(&self) -> &str {
         self.backend.store_id()
     }
@@ -140,6 +135,10 @@ impl Dispatcher {
         // The leader needs room for the clients of seven members.
         let are_few = connections <= self.connections_max as u64 / 8;
         are_few.then(|| self.backend.leader()).flatten()
+    }
+
+    pub fn feature_level(&self) -> Level {
+        self.backend.feature_level()
     }
 
     pub fn facts(&self) -> Facts {
@@ -175,20 +174,17 @@ impl Dispatcher {
         sent: &[RawTask],
         deadline: Deadline,
     ) -> impl Future<Output = ApiResult<(Q::Response, Vec<Carried>)>> + Send + use<'a, Q> {
-        let level = self.backend.feature_level();
         let context = RequestContext {
             now_ms: now_ms(),
-            level: *level.as_ref().unwrap_or(&Level::LATEST),
             sent,
             handling: self.handling,
         };
         let encoded = (Q::PERMISSION == Permission::Manage).then(|| request.encode_to_vec());
         let (mut described, mut viewer) = (None, None);
         let dispatched = request.prepare(context).and_then(|(request, convert)| {
-            // A request that was prepared for a guessed level must not run, even if the member is ready by now. The
-            // list of members is the same at every level, and is needed most while a member is not ready.
+            // The list of members is needed most while a member is not ready.
             if !matches!(request, Request::ListMembers) {
-                level?;
+                self.backend.check_ready()?;
             }
             described = self.describe(Q::operation(), encoded, &request);
             if Q::REDACTION.is_some() {

@@ -132,7 +132,8 @@ fn transaction(
 }
 
 /// Hashes a transaction's content, to detect a reused request id. New tasks are hashed by their typed fields
-/// in the level 4 format, because a retry may have another trace or encoding, or arrive after a feature level upgrade.
+/// in the level 4 format, because a retry may have another trace, encoding or arrival time.
+/// The hash is stored, so it must not change.
 fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
     let (mut typed, mut details) = (Vec::new(), Vec::new());
     for (index, effect) in effects.iter().enumerate() {
@@ -140,8 +141,11 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
             typed.push(Cow::Borrowed(effect));
             continue;
         };
-        typed.push(Cow::Owned(create.clone().into_legacy()));
-        let options = &create.new.options;
+        let (mut as_sent, options) = (create.clone(), &create.new.options);
+        if options.delay_ms != 0 {
+            as_sent.new.task.not_before_ms = options.delay_ms;
+        }
+        typed.push(Cow::Owned(as_sent.into_legacy()));
         let typed_fields = options.details.as_deref().map(Details::encode_typed);
         if let Some(fields) = typed_fields.filter(|fields| !fields.is_empty()) {
             details.push((index, fields));
@@ -189,7 +193,7 @@ fn effect(
                 .ok_or_else(|| at.invalid("id", "is required"))?;
             let new = create::new_task(at, task, context)?;
             let queue = at.name("queue", &create.queue)?;
-            Ok(CreateEffect { queue, new }.at_level(context.level))
+            Ok(Effect::CreateTask(CreateEffect { queue, new }))
         }
         Some(Proto::Settle(settle)) => self::settle(at, settle, namespace),
         Some(on_record) => Ok(Effect::on_record(at, on_record)?),

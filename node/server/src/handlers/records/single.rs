@@ -69,9 +69,9 @@ pub fn get(request: v1::GetRecordRequest) -> Prepared<impl MapResponse<v1::Recor
 
 pub fn put(request: v1::PutRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
     let put = v1::Put {
+        ttl_ms: request.ttl_ms(),
         key: request.key,
         value: request.value,
-        ttl_ms: request.ttl_ms,
     };
     let put = Put::read(REQUEST, put)?;
     let options = WriteOptions {
@@ -106,10 +106,9 @@ pub fn acquire(
         key: request.key,
         holder: request.holder,
         lease_ms: request.lease_ms,
-        drop: request.drop,
+        ephemeral: request.ephemeral,
     };
     let acquire = Acquire::read(REQUEST, acquire)?;
-    let requested_ms = acquire.lease_ms;
     let options = WriteOptions {
         namespace: request.namespace,
         request_id: request.request_id,
@@ -120,8 +119,8 @@ pub fn acquire(
     Ok((write, move |response: Response| {
         let lease_ms = match &response {
             Response::Acquired { lease_ms, .. } => *lease_ms,
-            // Below feature level 3, the leader does not report the remaining lease time to other members.
-            _ => requested_ms,
+            // Any other response is a conflict or a rejection.
+            _ => 0,
         };
         Ok(v1::RecordAcquired {
             lease_token: committed_revision(response, &target)?,

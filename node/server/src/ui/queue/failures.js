@@ -4,7 +4,7 @@
 import { ifAllowed, post } from "../api.js";
 import { badge, button, details, footnote, muted, section, taskLink, timestampWithAge } from "../components.js";
 import { h } from "../dom.js";
-import { MINUTE_MS, age, number, plural } from "../format.js";
+import { MINUTE_MS, age, causeName, number, plural } from "../format.js";
 import { polled, redraw } from "../live.js";
 import { FAILED, STATES, countOf } from "../states.js";
 import { queueUrl, resource } from "../urls.js";
@@ -55,7 +55,6 @@ export function failureCauses(id, listFilter, signal) {
   /** @type {(cause: Cause) => Content} */
   function renderCause(cause) {
     const { fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error } = cause;
-    const pattern = cause.pattern || "No error message";
     const [own, counts] = [
       { ...filter, fingerprint },
       { retryable, discarded },
@@ -79,7 +78,7 @@ export function failureCauses(id, listFilter, signal) {
         {},
         h("b", {}, `${number(retryable + discarded)} ×`),
         " ",
-        h("a", { href: queueUrl(id, own) }, pattern),
+        h("a", { href: queueUrl(id, own) }, causeName(cause)),
         period(cause),
       ),
       details(facts, "facts"),

@@ -2,21 +2,10 @@
 
 /** @import { ApiFilter, Filter, FilterField, State } from "../types.js" */
 import { parseDuration } from "../format.js";
-import { LABELS } from "../labels.js";
+import { labelOf } from "../labels.js";
 
-/** @type {Record<FilterField, string>} */
-export const FILTER_LABELS = {
-  error: LABELS.error,
-  payload_contains: LABELS.payload_contains,
-  kind: LABELS.kind,
-  labels: LABELS.labels,
-  group: LABELS.group,
-  since: LABELS.since_ms,
-  before: LABELS.before_ms,
-  fingerprint: LABELS.fingerprint,
-};
-
-export const FILTER_FIELDS = /** @type {FilterField[]} */ (Object.keys(FILTER_LABELS));
+/** @type {FilterField[]} */
+export const FILTER_FIELDS = ["error", "payload_contains", "kind", "labels", "group", "since", "before", "fingerprint"];
 
 /** @type {(field: FilterField) => boolean} */
 const isTime = (field) => field === "since" || field === "before";
@@ -65,13 +54,13 @@ function parseTime(text) {
 }
 
 /**
- * Throws on a bad time, because ignoring it would widen a bulk action. So would 0, which the API reads as unset.
+ * Throws on a bad time, because ignoring it would widen a bulk action.
  * @type {(field: FilterField, text: string) => number}
  */
 function timeOf(field, text) {
   const ms = parseTime(text);
   if (ms > 0) return ms;
-  throw new Error(`${FILTER_LABELS[field]} must be a time after 1970, such as 30m, 14:00 or 2026-03-01 14:00.`);
+  throw new Error(`${labelOf(field)} must be a time after 1970, such as 30m, 14:00 or 2026-03-01 14:00.`);
 }
 
 /** @type {(filter: Filter, field: FilterField) => string} */
@@ -95,16 +84,15 @@ export function editFilter(filter, typed) {
 }
 
 /**
- * Has no queue, which a list takes in its path.
+ * Has no queue, which a list takes in its path, and no empty field, which the API rejects.
  * @type {(filter: Filter) => Omit<ApiFilter, "queue">}
  */
 export function apiFilter({ state, labels, since, before, ...texts }) {
   return {
-    // During an upgrade, older members reject a field that they do not know, even if it is empty.
     ...Object.fromEntries(Object.entries(texts).filter(([, text]) => text)),
-    states: state ? [state] : [],
-    labels: labels ? labels.split(",").map((label) => label.trim()) : [],
-    since_ms: since ? timeOf("since", since) : 0,
-    before_ms: before ? timeOf("before", before) : 0,
+    states: state ? [state] : undefined,
+    labels: labels ? labels.split(",").map((text) => text.trim()) : undefined,
+    since_ms: since ? timeOf("since", since) : undefined,
+    before_ms: before ? timeOf("before", before) : undefined,
   };
 }

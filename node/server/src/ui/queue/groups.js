@@ -1,11 +1,10 @@
 // A queue's largest groups and why each waits, followed by those that are paused or have their own limits.
 
 /** @import { Column, Content, Filter, Group, GroupPage, Query, QueueId } from "../types.js" */
-import { get, hasReason } from "../api.js";
+import { get } from "../api.js";
 import { badge, footnote, muted, section, timestamp } from "../components.js";
 import { h } from "../dom.js";
 import { number, plural, rateLimit } from "../format.js";
-import { LABELS } from "../labels.js";
 import { PagedList } from "../paged-list.js";
 import { queueUrl, resource } from "../urls.js";
 import { groupButtons } from "./group-actions.js";
@@ -24,14 +23,8 @@ const WAIT_REASONS = {
 };
 
 /** @type {(id: QueueId, query: Query, signal: AbortSignal) => Promise<GroupPage>} */
-export async function listGroups({ namespace, queue }, query, signal) {
-  try {
-    return await get(resource(namespace, "queues", queue, "groups"), query, signal);
-  } catch (error) {
-    if (!hasReason(error, "FEATURE_NOT_ACTIVE")) throw error;
-    return { groups: [], next_page_token: "", active_groups: 0 };
-  }
-}
+export const listGroups = ({ namespace, queue }, query, signal) =>
+  get(resource(namespace, "queues", queue, "groups"), query, signal);
 
 /** @type {(group: Group) => Content} */
 function status({ paused, paused_until_ms, waits_for, waits_until_ms }) {
@@ -42,11 +35,14 @@ function status({ paused, paused_until_ms, waits_for, waits_until_ms }) {
 }
 
 /** @type {(group: Group) => Content} */
-function ownLimits({ limits }) {
-  const concurrency = limits?.running_max && `${LABELS.running_max} ${number(limits.running_max)}`;
-  const rate = limits?.starts_max && `${LABELS.starts_max} ${rateLimit(limits.starts_max, limits.starts_per_ms)}`;
+function ownLimits({ settings }) {
+  const concurrency = settings?.max_concurrency && `Max concurrency ${number(settings.max_concurrency)}`;
+  const rate = settings?.rate_limit && `Rate limit ${rateLimit(settings.rate_limit, settings.rate_period_ms)}`;
   return [concurrency, rate].filter(Boolean).join(" · ");
 }
+
+/** @type {(group: Group) => boolean} */
+const isUnused = (group) => !group.unfinished && !group.paused && !ownLimits(group);
 
 /**
  * A filter by group selects that group alone, even if it has no tasks.
@@ -89,6 +85,9 @@ export function groupList(id, filter, signal) {
     section(
       "Groups",
       list.render(columns, ({ group }) => group, ""),
+      filter.group &&
+        isUnused(list.items[0]) &&
+        footnote("This group has no unfinished tasks, no pause and no limits. Check its name."),
       !filter.group &&
         largest.active_groups > GROUPS_SHOWN &&
         footnote(

@@ -1,11 +1,14 @@
-// Shows a queue's settings, and how much of its limits it uses.
+// Shows and edits a queue's settings, and shows how much of its limits it uses.
 
-/** @import { Content, Settings, Stats } from "../types.js" */
-import { badge, details, muted } from "../components.js";
+/** @import { Content, QueueId, Settings, Stats, Write } from "../types.js" */
+import { get } from "../api.js";
+import { badge, details, footnote, muted } from "../components.js";
+import { askToConfirm } from "../dialog.js";
 import { h } from "../dom.js";
+import { BYTES, COUNT, DURATION, settingsForm } from "../fields.js";
 import { byteSize, duration, fieldLabel, number, percent, rateLimit } from "../format.js";
-import { LABELS } from "../labels.js";
 import { UNFINISHED, countOf } from "../states.js";
+import { resource } from "../urls.js";
 
 // The same threshold as the alert on queue limits.
 const USAGE_WARNING = 0.8;
@@ -13,7 +16,7 @@ const USAGE_WARNING = 0.8;
 /** @type {(share: number) => string} */
 const usageTone = (share) => (share >= 1 ? "danger" : share >= USAGE_WARNING ? "warning" : "info");
 
-/** @type {(paused: boolean, stats: Stats, limits?: Partial<Settings>, hasNoWorker?: boolean) => Content} */
+/** @type {(paused: boolean, stats: Stats, settings?: Partial<Settings>, hasNoWorker?: boolean) => Content} */
 export function queueBadges(paused, stats, { max_length, max_bytes } = {}, hasNoWorker = false) {
   const length = max_length ? countOf(stats, ...UNFINISHED) / max_length : 0;
   const share = Math.max(length, max_bytes ? stats.unfinished_bytes / max_bytes : 0);
@@ -23,38 +26,66 @@ export function queueBadges(paused, stats, { max_length, max_bytes } = {}, hasNo
 
 /** @type {(used: number, limit: number, format: (value: number) => string) => Content} */
 function usage(used, limit, format) {
-  if (!limit) return muted("Unlimited");
   const share = used / limit;
   const bar = h("rect", { width: percent(Math.min(share, 1)), height: "100%" });
   const meter = h("svg", { class: `meter ${usageTone(share)}`, "aria-hidden": "true" }, bar);
   return [`${format(used)} of ${format(limit)} (${percent(share)})`, meter];
 }
 
+/** @param {Settings} settings */
+const fieldsOf = ({ max_attempts }) => ({
+  max_length: { type: COUNT, placeholder: "Unlimited" },
+  max_bytes: { type: BYTES, placeholder: "Unlimited" },
+  max_concurrency: { type: COUNT, placeholder: "Unlimited" },
+  max_group_concurrency: { type: COUNT, placeholder: "Unlimited" },
+  rate_limit: { type: COUNT, placeholder: "Unlimited" },
+  rate_period_ms: { type: DURATION, placeholder: "Default (1 s)" },
+  group_rate_limit: { type: COUNT, placeholder: "Unlimited" },
+  group_rate_period_ms: { type: DURATION, placeholder: "Default (1 s)" },
+  max_attempts: { type: COUNT, placeholder: "Default (40)" },
+  max_lease_expirations: { type: COUNT, placeholder: `Default (${number(Math.max(5, max_attempts || 40))})` },
+  backoff_initial_ms: { type: DURATION, placeholder: "Default (1 s)" },
+  backoff_max_ms: { type: DURATION, placeholder: "Default (1 h)" },
+  retention_ms: { type: DURATION, placeholder: "Default (1 d)" },
+  retention_count: { type: COUNT, placeholder: "Default (1,000,000)" },
+  ordered: { type: /** @type {const} */ ("flag"), placeholder: "Off" },
+  keep_payloads: { type: /** @type {const} */ ("flag"), placeholder: "Off" },
+});
+
 /**
- * A setting of 0 means the default.
- * @type {(rules: Settings, stats: Stats) => Content}
+ * A setting of 0 means the default. One that has no field is shown as it is.
+ * @type {(settings: Settings, stats: Stats) => Content}
  */
-export function queueSettings(rules, stats) {
-  const { max_length, max_bytes, running_max, group_running_max, starts_max, starts_per_ms, ordered, ...rest } = rules;
-  const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...others } = rest;
-  const { group_starts_max, group_starts_per_ms, keep_payloads, ...unknown } = others;
-  /** @type {(value: number, format: (value: number) => string, fallback: string) => Content} */
-  const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
-  return details([
-    [LABELS.max_length, usage(countOf(stats, ...UNFINISHED), max_length, number)],
-    [LABELS.max_bytes, usage(stats.unfinished_bytes, max_bytes, byteSize)],
-    [LABELS.running_max, setting(running_max, number, "Unlimited")],
-    [LABELS.group_running_max, setting(group_running_max, number, "Unlimited")],
-    [LABELS.starts_max, setting(starts_max, (count) => rateLimit(count, starts_per_ms), "Unlimited")],
-    [LABELS.group_starts_max, setting(group_starts_max, (count) => rateLimit(count, group_starts_per_ms), "Unlimited")],
-    [LABELS.ordered, ordered ? "On (FIFO groups)" : muted("Off")],
-    [LABELS.attempts_max, setting(attempts_max, number, "Default (40)")],
-    [LABELS.crashes_max, setting(crashes_max, number, `Default (${number(Math.max(5, attempts_max || 40))})`)],
-    [LABELS.retry_ms_first, setting(retry_ms_first, duration, "Default (1 s)")],
-    [LABELS.retry_ms_max, setting(retry_ms_max, duration, "Default (1 h)")],
-    [LABELS.keep_ms, setting(keep_ms, duration, "Default (1 d)")],
-    [LABELS.keep_tasks, setting(keep_tasks, number, "Default (1,000,000)")],
-    [LABELS.keep_payloads, keep_payloads ? "On" : muted("Off")],
-    ...Object.entries(unknown).map(([name, value]) => [fieldLabel(name), Boolean(value) && String(value)]),
-  ]);
+export function queueSettings(settings, stats) {
+  const fields = fieldsOf(settings);
+  /** @type {Record<string, ((value: number) => Content) | undefined>} */
+  const formats = {
+    max_length: (limit) => usage(countOf(stats, ...UNFINISHED), limit, number),
+    max_bytes: (limit) => usage(stats.unfinished_bytes, limit, byteSize),
+    rate_limit: (count) => rateLimit(count, settings.rate_period_ms),
+    group_rate_limit: (count) => rateLimit(count, settings.group_rate_period_ms),
+    ordered: () => "On (FIFO groups)",
+    keep_payloads: () => "On",
+  };
+  const values = new Map(Object.entries(settings));
+  const known = Object.entries(fields)
+    .filter(([name]) => !name.endsWith("period_ms"))
+    .map(([name, { type, placeholder }]) => {
+      const [value, format] = [Number(values.get(name)), formats[name] ?? (type === DURATION ? duration : number)];
+      return [fieldLabel(name), value ? format(value) : muted(placeholder)];
+    });
+  const others = Object.entries(settings).filter(([name, value]) => value && !(name in fields));
+  return details([...known, ...others.map(([name, value]) => [fieldLabel(name), String(value)])]);
+}
+
+/** @type {(id: QueueId, write: Write, signal: AbortSignal) => Promise<void>} */
+export async function editSettings({ namespace, queue }, write, signal) {
+  const route = resource(namespace, "queues", queue);
+  /** @type {{ settings: Settings }} */
+  const { settings } = await get(route);
+  const { element, changes } = settingsForm(fieldsOf(settings), settings);
+  const note = footnote("If a TaskStoreNamespace declares this queue, edit that instead, or it will undo your change.");
+  await askToConfirm("Save the settings", "primary", [element, note], signal, async () => {
+    if (Object.keys(changes()).length > 0) await write(route, changes(), { method: "PATCH" });
+  });
 }

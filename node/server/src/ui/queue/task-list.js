@@ -1,10 +1,20 @@
 // A queue's tasks that match the filter, newest first.
 
-/** @import { Cause, Column, Content, Count, Filter, QueueId, Stats, Task } from "../types.js" */
+/** @import { Cause, Column, Content, Count, Filter, Query, QueueId, Stats, Task } from "../types.js" */
 import { getPage, ifAllowed, post, withoutBytes } from "../api.js";
-import { button, footnote, muted, section, shortTaskLink, stateBadge, tabs, timestamp } from "../components.js";
+import {
+  button,
+  footnote,
+  muted,
+  reloadNote,
+  section,
+  shortTaskLink,
+  stateBadge,
+  tabs,
+  timestamp,
+} from "../components.js";
 import { h } from "../dom.js";
-import { age, attempts, decodeText, errorSummary, fromBase64, number, plural, preview } from "../format.js";
+import { MINUTE_MS, age, attempts, decodeText, errorSummary, fromBase64, number, plural, preview } from "../format.js";
 import { polled, redraw, refresh } from "../live.js";
 import { PagedList } from "../paged-list.js";
 import { ALL_STATES, STATES, countOf, sum } from "../states.js";
@@ -13,7 +23,7 @@ import { isUnfinishedStep } from "../workflow/steps.js";
 import { matchingButtons, selectionButtons } from "./bulk.js";
 import { apiFilter, hasFields } from "./filter.js";
 
-// Above this, a page is too large to poll with its payloads.
+// Above this, a page is too large to poll with its payloads, which are then read once a minute.
 const PAGE_PAYLOAD_BYTES_MAX = 256 * 1_024;
 
 /**
@@ -27,12 +37,12 @@ function lastEvent({ state, finished_ms, errors, created_ms }) {
   return [muted(label), " ", timestamp(finished_ms || failedMs || created_ms)];
 }
 
-/** @type {Column<Task>[]} */
-const TASK_COLUMNS = [
+/** @type {(previews: Map<string, string>) => Column<Task>[]} */
+const taskColumns = (previews) => [
   ["State", "", (task) => stateBadge(task)],
   ["Kind", "wide text", (task) => task.kind],
   ["Group", "wider text", (task) => task.group],
-  ["Payload", "wide payload", (task) => h("code", {}, preview(decodeText(fromBase64(task.payload)) ?? ""))],
+  ["Payload", "wide payload", (task) => h("code", {}, previews.get(task.id))],
   ["Attempts", "number wider", attempts],
   ["Time", "stacked", lastEvent],
   ["Last error", "stacked text below", (task) => errorSummary(task.error)],
@@ -47,22 +57,29 @@ export function taskList(id, filter, signal) {
   const route = resource(id.namespace, "queues", id.queue);
   /** @type {Set<string>} */
   const selected = new Set();
-  let view = "FULL";
-  const list = new PagedList(
-    "tasks",
-    async (paging) => {
-      const load = () => getPage(route, "tasks", { ...apiFilter(filter), newest_first: true, view, ...paging }, signal);
-      let page = view === "FULL" && (await ifAllowed(load()));
-      if (!page) {
-        view = "BASIC";
-        page = await load();
-        page.items = page.items.map(withoutBytes);
-      }
-      if (sum(page.items, (task) => task.payload.length + task.result.length) > PAGE_PAYLOAD_BYTES_MAX) view = "BASIC";
-      return page;
-    },
-    () => selected.size === 0,
-  );
+  /** @type {Map<string, string>} */
+  let previews = new Map();
+  let [withPayloads, payloadsDueMs] = [true, 0];
+
+  /** @param {Query} paging */
+  async function fetchPage(paging) {
+    const query = { ...apiFilter(filter), newest_first: true, ...paging };
+    const isFirst = !paging.page_token;
+    if (isFirst) withPayloads = Date.now() >= payloadsDueMs;
+    const page = withPayloads && (await ifAllowed(getPage(route, "tasks", { ...query, view: "FULL" }, signal)));
+    if (!page) {
+      if (withPayloads) [withPayloads, payloadsDueMs] = [false, Infinity];
+      const basic = await getPage(route, "tasks", query, signal);
+      return { ...basic, items: basic.items.map(withoutBytes) };
+    }
+    if (isFirst) previews = new Map(list.items?.map(({ id }) => [id, previews.get(id) ?? ""]));
+    for (const task of page.items) previews.set(task.id, preview(decodeText(fromBase64(task.payload)) ?? ""));
+    if (sum(page.items, (task) => task.payload.length + task.result.length) > PAGE_PAYLOAD_BYTES_MAX)
+      payloadsDueMs = Date.now() + MINUTE_MS;
+    return page;
+  }
+  /** @type {PagedList<Task>} */
+  const list = new PagedList("tasks", fetchPage, () => selected.size === 0);
   /** @type {Count | undefined} */
   let matching;
 
@@ -110,7 +127,10 @@ export function taskList(id, filter, signal) {
     if (selected.size > 0) {
       const chosen = tasks.filter((task) => selected.has(task.id));
       text = `${number(chosen.length)} selected. The list is paused.`;
-      buttons = [selectionButtons(id, chosen, signal, clearSelection), button("Clear selection", clearSelection)];
+      buttons = [
+        selectionButtons(id, { tasks: chosen, revision: list.revision }, signal, clearSelection),
+        button("Clear selection", clearSelection),
+      ];
     } else {
       text = matching ? `${plural(matching.tasks, "matching task")}, newest first` : "Newest first";
       buttons = matchingButtons(id, filter, {
@@ -137,9 +157,13 @@ export function taskList(id, filter, signal) {
       "Tasks",
       stateTabs(stats),
       !list.items && h("p", { class: "card empty loading" }, "Searching…"),
-      filter.payload_contains && footnote(`Searched ${list.percent ?? 0}% of the queue.`),
+      filter.payload_contains && [footnote(`Searched ${list.percent ?? 0}% of the queue.`), reloadNote()],
       tasks.length > 0 && toolbar(tasks, stats, cause),
-      list.render([first, ...TASK_COLUMNS], (task) => task.id, hasFields(filter) ? "No tasks match." : "No tasks."),
+      list.render(
+        [first, ...taskColumns(previews)],
+        (task) => task.id,
+        hasFields(filter) ? "No tasks match." : "No tasks.",
+      ),
       stats.available > 0 &&
         footnote(
           stats.oldest_available_ms

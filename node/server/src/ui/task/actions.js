@@ -1,72 +1,106 @@
 // The buttons on a task's page.
 
-/** @import { Content, Task, Workflow } from "../types.js" */
-import { actOnTask } from "../api.js";
-import { button } from "../components.js";
-import { askToConfirm } from "../dialog.js";
+/** @import { Content, Question, Task, Workflow, Write } from "../types.js" */
+import { getTask } from "../api.js";
+import { askToConfirm, confirmUnchanged } from "../dialog.js";
 import { h } from "../dom.js";
-import { goTo, refresh } from "../live.js";
+import { goTo } from "../live.js";
 import { notify } from "../messages.js";
+import { may } from "../session.js";
 import { UNFINISHED } from "../states.js";
 import { queueUrl } from "../urls.js";
-import { retryWorkflow } from "../workflow/actions.js";
-import { OTHERS_GO_ON, awaitsRedrive, isBlocked, isStopped, otherUnfinished } from "../workflow/steps.js";
+import { isCancellable, retryWorkflow } from "../workflow/actions.js";
+import { OTHERS_GO_ON, isBlocked, isStopped, otherUnfinished, shownState } from "../workflow/steps.js";
+import { writeButton } from "../writes.js";
+import { actOnTask } from "./act.js";
 import { createTask } from "./editor.js";
+import { workflowOf } from "./workflow.js";
 
-/**
- * `workflow` is undefined for a task on its own, and an error if its workflow could not be read.
- * @type {(task: Task, workflow: Workflow | Error | undefined, signal: AbortSignal) => Content}
- */
+/** @typedef {Workflow | Error | undefined} Membership An error if the task's workflow could not be read. */
+
+/** @type {(task: Task, workflow: Membership) => boolean} */
+const othersMayGoOn = (task, workflow) =>
+  workflow instanceof Error || (workflow !== undefined && otherUnfinished(task, workflow) > 0);
+
+/** @type {(...text: Content[]) => Content} */
+const warning = (...text) => h("p", { class: "danger" }, text);
+
+/** @type {(task: Task) => boolean} */
+const isUnfinished = ({ state }) => UNFINISHED.includes(state);
+
+/** @type {(write: Write, task: Task, workflow: Membership) => Promise<Question | void>} */
+async function describeCancel(write, task, workflow) {
+  const warnings = [
+    isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
+    othersMayGoOn(task, workflow) && OTHERS_GO_ON,
+  ];
+  async function act() {
+    // An unfinished task may change at any moment, and is to be cancelled all the same.
+    const goesOn = await actOnTask(write, "CANCEL", task, isUnfinished(task) ? undefined : task.revision);
+    if (goesOn) notify("Cancelled this step only. Other steps of its workflow go on.");
+  }
+  if (!warnings.some(Boolean)) return act();
+  return { label: "Cancel the step", style: "destructive", content: warning(warnings), act };
+}
+
+/** @type {(write: Write, task: Task, workflow: Membership) => Question} */
+function describeDelete(write, task, workflow) {
+  const content = warning(
+    isUnfinished(task) && `The task is unfinished: ${shownState(task)[0].toLowerCase()}. `,
+    "Deleting cannot be undone.",
+    task.step && task.parent && " Later steps that need this one will not run.",
+    othersMayGoOn(task, workflow) && ` ${OTHERS_GO_ON}`,
+  );
+  async function act() {
+    await actOnTask(write, "DELETE", task, task.revision);
+    goTo(queueUrl(task));
+  }
+  return { label: "Delete the task", style: "destructive", content, act };
+}
+
+/** @type {(task: Task, workflow: Membership, signal: AbortSignal) => Content} */
 export function taskButtons(task, workflow, signal) {
   const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state);
-  const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state);
-  const mayGoOn = workflow instanceof Error || (workflow && otherUnfinished(task, workflow) > 0);
+  const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state) && !isBlocked(task);
 
-  /** @type {(label: string, ...warning: Content[]) => Promise<boolean>} */
-  const confirm = (label, ...warning) =>
-    askToConfirm(label, "destructive", h("p", { class: "danger" }, warning), signal);
+  /** @type {(describe: typeof describeCancel | typeof describeDelete) => (write: Write) => Promise<void>} */
+  const confirmed = (describe) => (write) =>
+    confirmUnchanged(signal, async () => {
+      const current = await getTask(task);
+      return describe(write, current, await workflowOf(current, signal));
+    });
 
-  /** @type {(action: "RUN" | "CANCEL") => Promise<void>} */
-  async function send(action) {
-    const { workflow_continues } = await actOnTask(task, action);
-    if (workflow_continues) notify("Cancelled this step only. Other steps of its workflow go on.");
-    refresh();
-  }
-
-  async function cancel() {
-    const warnings = [
-      isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
-      mayGoOn && OTHERS_GO_ON,
-    ];
-    if (!warnings.some(Boolean) || (await confirm("Cancel the step", warnings))) await send("CANCEL");
-  }
-
-  async function rerun() {
-    const warning = [
+  /** @param {Write} write */
+  async function rerun(write) {
+    const content = warning(
       "This task is a step of a workflow, but its copy is not. The copy runs even if earlier steps have failed, ",
       "cannot read their results, and does not resume the workflow.",
       canRetry && " To resume it, go back and retry.",
-    ];
-    if (!task.step || (await confirm("Copy outside the workflow", warning))) await createTask(task, signal, task);
+    );
+    if (!task.step || (await askToConfirm("Copy outside the workflow", "destructive", content, signal)))
+      await createTask(task, write, signal, task);
   }
 
-  async function deleteTask() {
-    const effects = [
-      task.step && task.parent && " Later steps that need this one will not run.",
-      mayGoOn && ` ${OTHERS_GO_ON}`,
-    ];
-    if (!(await confirm("Delete the task", "Deleting cannot be undone.", effects))) return;
-    await actOnTask(task, "DELETE");
-    goTo(queueUrl(task));
-  }
-
+  const runButton =
+    canRetry && isBlocked(task)
+      ? writeButton("run-workflow", "Retry workflow", (write) => retryWorkflow(task, write, signal), {
+          style: "primary",
+        })
+      : writeButton(
+          "run-task",
+          isUnfinished(task) ? "Run now" : "Retry",
+          (write) => actOnTask(write, "RUN", task, task.revision),
+          { applies: canRetry || canRunNow, style: "primary" },
+        );
+  const mayManage = may("Manage", task);
   return [
-    isBlocked(task)
-      ? canRetry && button("Retry workflow", () => retryWorkflow(task, signal), "primary")
-      : (canRetry || canRunNow) && button(canRetry ? "Retry" : "Run now", () => send("RUN"), "primary"),
-    (UNFINISHED.includes(task.state) || awaitsRedrive(task)) &&
-      button(workflow ? "Cancel this step only" : "Cancel", cancel),
-    button("Rerun", rerun),
-    button("Delete", deleteTask),
+    mayManage && runButton,
+    mayManage &&
+      writeButton("cancel-task", workflow ? "Cancel this step only" : "Cancel", confirmed(describeCancel), {
+        applies: isUnfinished(task) || isCancellable(task),
+      }),
+    // A copy needs the payload.
+    may("Create", task) && may("Read", task) && writeButton("copy-task", "Rerun", rerun),
+    mayManage && writeButton("delete-task", "Delete", confirmed(describeDelete)),
   ];
 }

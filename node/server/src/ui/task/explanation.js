@@ -37,6 +37,7 @@ export function explainState(task, group) {
     AVAILABLE: () => [pause || limit || (!unhandled && "Waiting for a worker."), unhandled],
     RUNNING: () => `Attempt ${attempts(task)} is running${task.worker ? ` on ${task.worker}` : ""}.`,
     RETRYABLE: () => [
+      task.waits_for === "ISOLATION" && "Its worker keeps crashing, so it waits for one that runs no other such task. ",
       unhandled || "The last attempt failed, was snoozed or lost its lease.",
       task.waits_until_ms && [" The next attempt is due ", timestamp(task.waits_until_ms), "."],
       pause,

@@ -1,13 +1,14 @@
 // A view of a list within one namespace.
 
-/** @import { Content, Listed, Page, Query, Route, View } from "../types.js" */
+/** @import { Content, Listed, Query, Route, View } from "../types.js" */
 import { getPage, listNamespaces } from "../api.js";
-import { heading, tabs, textField } from "../components.js";
+import { heading, partialNote, reloadNote, tabs, textField } from "../components.js";
 import { formValues, h } from "../dom.js";
 import { fieldLabel } from "../format.js";
 import { goTo } from "../live.js";
 import { action } from "../messages.js";
 import { PagedList } from "../paged-list.js";
+import { seesOnlySome } from "../session.js";
 import { resource, viewUrl } from "../urls.js";
 
 const NAMESPACE_LINKS_MAX = 20;
@@ -25,21 +26,22 @@ let lastNamespace;
  * @param {K} options.kind
  * @param {boolean} options.isLive
  * @param {Query} [options.query]
- * @param {(read: (query?: Query) => Promise<Page<Listed[K]>>) => Promise<Page<Listed[K]>>} [options.readPage]
- *   Reads a page, if one fixed query is not enough.
  * @param {() => Content} [options.fields] Further inputs, whose values follow the namespace in the URL.
  * @param {(list: PagedList<Listed[K]>, namespace: string) => Content} options.renderList
  * @returns {View}
  */
-export function namespacedView({ segments: [namespace], signal }, options) {
-  const { kind, isLive, query, readPage = (read) => read(query), fields, renderList } = options;
+export function namespacedView({ segments: [namespace, ...filter], signal }, options) {
+  const { kind, isLive, query, fields, renderList } = options;
   const title = fieldLabel(kind);
   const list = new PagedList(
     kind,
-    (paging) => readPage((filter) => getPage(resource(namespace), kind, { ...filter, ...paging }, signal)),
+    (paging) => getPage(resource(namespace), kind, { ...query, ...paging }, signal),
     () => isLive,
   );
-  const onsubmit = action((event) => goTo(viewUrl(kind, ...Object.values(formValues(event)))));
+  const onsubmit = action((event) => {
+    const [typed, ...others] = Object.values(formValues(event));
+    goTo(viewUrl(kind, typed.trim(), ...(fields ? others : filter)));
+  });
   /** @type {string[] | undefined} */
   let namespaces;
 
@@ -64,11 +66,13 @@ export function namespacedView({ segments: [namespace], signal }, options) {
       const input = textField("Namespace", { name: "namespace", value: namespace, required: "required" });
       const links = (namespaces ?? [])
         .slice(0, NAMESPACE_LINKS_MAX)
-        .map((one) => ({ content: one, href: viewUrl(kind, one), isCurrent: one === namespace }));
+        .map((one) => ({ content: one, href: viewUrl(kind, one, ...filter), isCurrent: one === namespace }));
       return [
         heading(title, [], h("form", { onsubmit }, input, fields?.(), h("button", {}, "Show"))),
         links.length > 0 && tabs("Namespaces", links),
         renderList(list, namespace),
+        !isLive && reloadNote(),
+        seesOnlySome(kind === "records" ? "keys" : "queues", namespace) && partialNote(kind),
       ];
     },
   };

@@ -1,8 +1,8 @@
 // All queues, and the store's members.
 
 /** @import { Column, Content, Handler, Route, View } from "../types.js" */
-/** @import { Counter, ListedQueue, Member, Sample, State, Stats } from "../types.js" */
-import { API_PAGE_MAX, get, getPage } from "../api.js";
+/** @import { Counter, ListedQueue, Member, Query, Sample, State, Stats } from "../types.js" */
+import { API_PAGE_MAX, distinctQueues, get, getPage, listAll, listNamespaces, listQueues } from "../api.js";
 import { chartPanel } from "../chart-panel.js";
 import { sparkline } from "../charts.js";
 import {
@@ -12,6 +12,7 @@ import {
   footnote,
   heading,
   muted,
+  partialNote,
   queueLink,
   section,
   table,
@@ -24,6 +25,7 @@ import { needsHistory, ratePerMinute, recordSample } from "../history.js";
 import { redraw, refresh } from "../live.js";
 import { heldGroups } from "../queue/held-groups.js";
 import { queueBadges } from "../queue/settings.js";
+import { seesOnlySome } from "../session.js";
 import { FAILED, STATES, countOf, sum } from "../states.js";
 import { queryString, queueUrl, viewUrl } from "../urls.js";
 
@@ -131,6 +133,13 @@ export function overviewView({ query, signal }) {
   let queues;
   /** @type {Member[] | undefined} */
   let members;
+  /**
+   * Of all queues that match, also those beyond the rows.
+   * @type {Stats[]}
+   */
+  let allStats = [];
+  /** @type {string[] | undefined} */
+  let namespaces;
   let order = query.get("sort") ?? "Queue";
   const charts = chartPanel();
   const groups = heldGroups(signal);
@@ -156,17 +165,33 @@ export function overviewView({ query, signal }) {
     return [...queues].sort((a, b) => keyOf(b) - keyOf(a));
   }
 
+  /**
+   * A text without a slash is the start of a queue's name, or a namespace.
+   * @type {(typed: string) => Promise<Query[]>}
+   */
+  async function scopesOf(typed) {
+    const [prefix, namespace] = typed.split("/").reverse();
+    if (!typed || namespace !== undefined) return [{ namespace, prefix }];
+    namespaces ??= await listNamespaces();
+    return namespaces.includes(typed) ? [{ namespace: typed }, { prefix }] : [{ prefix }];
+  }
+
+  /** @type {(scopes: Query[]) => Promise<ListedQueue[]>} */
+  async function listAllQueues(scopes) {
+    const lists = scopes.map((scope) => listAll((paging) => getPage("", "queues", { ...scope, ...paging }, signal)));
+    return distinctQueues((await Promise.all(lists)).flat());
+  }
+
   async function loadQueues() {
     const typed = filter;
-    const [prefix, namespace] = typed.split("/").reverse();
-    const list = (/** @type {boolean} */ recent) =>
-      getPage("", "queues", { namespace, prefix, page_size: pageSize, recent });
-    let page = await list(!queues);
-    if (queues && page.items.some(needsHistory)) page = await list(true);
+    const scopes = (await scopesOf(typed)).map((scope) => ({ ...scope, page_size: pageSize }));
+    let page = await listQueues(scopes, { recent: !queues });
+    if (queues && page.items.some(needsHistory)) page = await listQueues(scopes, { recent: true });
+    allStats = (page.hasMore ? await listAllQueues(scopes) : page.items).map(({ stats }) => stats);
     queues = page.items.map((queue) => ({ ...queue, history: recordSample(queue) }));
-    hasMore = page.next !== "";
+    hasMore = page.hasMore;
     emptyText = typed ? `No queue starts with ${typed}.` : "No queues yet. A queue is created on first use.";
-    await charts.load({ namespace, prefix, page_size: pageSize });
+    await charts.load(scopes);
   }
 
   /** @type {Handler} */
@@ -212,15 +237,17 @@ export function overviewView({ query, signal }) {
       heading(
         "Queues",
         [],
-        textField("Filter", { value: filter, placeholder: "prefix or namespace/prefix", oninput: setFilter }),
+        textField("Filter", { value: filter, placeholder: "Queue or namespace", oninput: setFilter }),
       ),
-      queues?.[0] && [summary(queues.map(({ stats }) => stats)), charts.render(queues.map(({ history }) => history))],
+      queues?.[0] && [summary(allStats), charts.render(queues.map(({ history }) => history))],
       table("queues", queueColumns(groups.badges).map(sortable), queues && sorted(queues), queueName, emptyText),
       queues &&
         hasMore &&
         footnote(
-          `Totals and sorting cover the ${plural(queues.length, "queue")} shown. Use the filter to find others.`,
+          `The table and the charts cover ${number(queues.length)} of ${plural(allStats.length, "queue")}. `,
+          "Use the filter to find others.",
         ),
+      queues && seesOnlySome("queues") && partialNote("queues"),
       hasMore && pageSize < API_PAGE_MAX && button("Show more queues", showMore, "more"),
       members && renderMembers(members),
     ],

@@ -1,13 +1,14 @@
 // One task: its state, fields, errors and payload.
 
 /** @import { Content, Group, Route, Task, View, Workflow } from "../types.js" */
-import { get, getTask, hasReason, ifAllowed, listNamespaces, withoutBytes } from "../api.js";
+import { get, getTask, ifAllowed, ifTaskFound, withoutBytes } from "../api.js";
 import {
   breadcrumb,
   details,
   heading,
   link,
   muted,
+  notFound,
   queueLink,
   stateBadge,
   taskLink,
@@ -27,9 +28,9 @@ import { workflowNote, workflowOf } from "../task/workflow.js";
 
 // Task fields that the view presents itself or omits. Any other field in the OpenAPI document is listed generically.
 const PRESENTED_FIELDS =
-  `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state
-  attempts abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children
-  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms started_ms last_worker
+  `namespace queue id kind payload content_type priority not_before_ms lease_ms max_attempts state
+  attempts lease_expirations created_ms finished_ms lease_token result error payload_bytes revision group parent children
+  children_failed waits_for waits_until_ms errors worker timeout_ms expires_ms started_ms last_worker
   namespace_full step cleanup waits_with unhandled_ms`.split(/\s+/);
 
 /** @type {Schema} */
@@ -47,7 +48,7 @@ async function loadTaskSchema() {
 function otherFields(task) {
   /** @type {(name: string, value: unknown) => Content} */
   const format = (name, value) => {
-    if (Array.isArray(value)) return value.join(" ");
+    if (Array.isArray(value)) return value.join(", ");
     if (typeof value !== "number") return String(value);
     if (taskSchema[name].description?.startsWith("Unix time in milliseconds")) return timestamp(value);
     return name.includes("_ms") ? duration(value) : number(value);
@@ -69,9 +70,9 @@ function taskDetails(task, mayRead) {
     ["Kind", task.kind],
     ["Priority", [`${task.priority} `, muted("(0 is highest)")]],
     ["Attempts", attempts(task)],
-    ["Lease expirations", task.abandonments && number(task.abandonments)],
+    ["Lease expirations", task.lease_expirations && number(task.lease_expirations)],
     ["Lease", duration(task.lease_ms)],
-    ["Timeout", task.run_ms_max && duration(task.run_ms_max)],
+    ["Timeout", task.timeout_ms && duration(task.timeout_ms)],
     ["Group", task.group],
     ["Parent", task.parent && taskLink(task.namespace, task.parent)],
     ["Parallel with", task.waits_with && taskLink(task.namespace, task.waits_with)],
@@ -81,7 +82,7 @@ function taskDetails(task, mayRead) {
     ["Content type", task.content_type],
     ["Created", timestamp(task.created_ms)],
     ["Not before", task.not_before_ms && timestamp(task.not_before_ms)],
-    ["Expires", task.start_by_ms && timestamp(task.start_by_ms)],
+    ["Expires", task.expires_ms && timestamp(task.expires_ms)],
     ["Finished", task.finished_ms && timestamp(task.finished_ms)],
     ...otherFields(task),
   ]);
@@ -138,7 +139,7 @@ export function taskView({ segments: [namespace, id], signal }) {
   /** @type {Group | undefined} */
   let group;
   let version = "";
-  let mayRead = true;
+  let [mayRead, exists] = [true, true];
   /** @type {Workflow | Error | undefined} */
   let workflow;
 
@@ -146,7 +147,9 @@ export function taskView({ segments: [namespace, id], signal }) {
     title: id,
     async load() {
       // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
-      const basic = await getTask({ namespace, id });
+      const basic = await ifTaskFound(getTask({ namespace, id }));
+      exists = basic !== undefined;
+      if (!basic) return void ([task, version] = [undefined, ""]);
       workflow = await workflowOf(basic, signal);
       // The task's wait reason does not say whether its queue or its group is paused.
       if (basic.group && UNFINISHED.includes(basic.state))
@@ -162,24 +165,7 @@ export function taskView({ segments: [namespace, id], signal }) {
       breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
       heading(id, task && stateBadge(task), task && taskButtons(task, workflow, signal)),
       task && taskBody(task, mayRead, workflow, group),
+      !exists && notFound(`The namespace ${namespace} has no such task. It may have been deleted.`),
     ],
   };
-}
-
-/**
- * Task ids are unique per namespace and may contain slashes, so try "namespace/id" first and then every namespace.
- * @type {(typed: string) => Promise<Task>}
- */
-export async function findTask(typed) {
-  const candidates = (await listNamespaces()).map((namespace) => [namespace, typed]);
-  const [first, ...rest] = typed.split("/");
-  if (rest.length > 0) candidates.unshift([first, rest.join("/")]);
-  for (const [namespace, id] of candidates) {
-    try {
-      return await getTask({ namespace, id });
-    } catch (error) {
-      if (!hasReason(error, "TASK_NOT_FOUND", "INVALID_FIELD")) throw error;
-    }
-  }
-  throw new Error(`Task ${typed} was not found.`);
 }

@@ -1,7 +1,7 @@
 // Workers: those that claim tasks, and those that run some.
 
-/** @import { Column, Content, ListedWorker, Page, Query, QueueId, Route, Task, View } from "../types.js" */
-import { API_PAGE_MAX, get, getPage, hasReason } from "../api.js";
+/** @import { Column, Content, ListedQueue, ListedWorker, QueueId, Route, Task, View } from "../types.js" */
+import { API_PAGE_MAX, get, getPage, listAll } from "../api.js";
 import { badge, footnote, heading, muted, queueLink, section, table, taskLink } from "../components.js";
 import { h } from "../dom.js";
 import { attempts, number, plural, preview, queueName } from "../format.js";
@@ -34,18 +34,6 @@ function byWorker(claiming, running) {
   return [...workers.values()].sort((a, b) => a.name.localeCompare(b.name));
 }
 
-/** @type {(signal: AbortSignal) => Promise<ListedWorker[]>} */
-async function listClaiming(signal) {
-  try {
-    /** @type {{ workers: ListedWorker[] }} */
-    const { workers } = await get("workers", {}, signal);
-    return workers;
-  } catch (error) {
-    if (hasReason(error, "FEATURE_NOT_ACTIVE")) return [];
-    throw error;
-  }
-}
-
 /** @type {Column<Task>[]} */
 const RUNNING_COLUMNS = [
   ["Task", "", (task) => taskLink(task.namespace, task.id)],
@@ -56,17 +44,11 @@ const RUNNING_COLUMNS = [
   ["Attempt", "number wide", attempts],
 ];
 
-/** @type {<T>(fetchPage: (paging: Query) => Promise<Page<T>>, enough?: number) => Promise<T[]>} */
-async function listAll(fetchPage, enough = Infinity) {
-  const items = [];
-  let next = "";
-  do {
-    const page = await fetchPage({ page_size: API_PAGE_MAX, page_token: next });
-    items.push(...page.items);
-    next = page.next;
-  } while (next && items.length < enough);
-  return items;
-}
+/** @type {Column<ListedQueue>[]} */
+const UNSERVED_COLUMNS = [
+  ["Queue", "", queueLink],
+  ["Available", "number", ({ stats }) => number(stats.available)],
+];
 
 /** @type {(route: Route) => View} */
 export function workersView({ signal }) {
@@ -74,12 +56,16 @@ export function workersView({ signal }) {
   let tasks = [];
   /** @type {Worker[] | undefined} */
   let workers;
+  /** @type {ListedQueue[]} */
+  let unserved = [];
 
   return {
     title: "Workers",
     async load() {
       const running = [];
-      for (const { namespace, queue, stats } of await listAll((paging) => getPage("", "queues", paging, signal))) {
+      const queues = await listAll((paging) => getPage("", "queues", paging, signal));
+      unserved = queues.filter((queue) => queue.no_worker);
+      for (const { namespace, queue, stats } of queues) {
         if (stats.running === 0) continue;
         const route = resource(namespace, "queues", queue);
         // Stop early, rather than scan the rest of a long backlog for running tasks.
@@ -89,12 +75,16 @@ export function workersView({ signal }) {
         );
       }
       tasks = running.flat().sort((a, b) => a.worker.localeCompare(b.worker));
-      workers = byWorker(await listClaiming(signal), tasks);
+      /** @type {{ workers: ListedWorker[] }} */
+      const claiming = await get("workers", {}, signal);
+      workers = byWorker(claiming.workers, tasks);
     },
     render: () => [
       heading("Workers"),
       h("p", { class: "lead" }, "Workers that run a task, or have recently asked for one."),
       table("workers", WORKER_COLUMNS, workers, ({ name }) => name, "No workers."),
+      unserved.length > 0 &&
+        section("Queues without a worker", table("unserved", UNSERVED_COLUMNS, unserved, queueName)),
       tasks.length > 0 &&
         section(
           "Running tasks",

@@ -2,54 +2,60 @@
 
 /** @import { Card, Content, Route, Task, View, Workflow, WorkflowId } from "../types.js" */
 /** @import { Selection } from "../workflow/draw-card.js" */
+import { ifTaskFound } from "../api.js";
 import {
   breadcrumb,
-  button,
   details,
   footnote,
   heading,
   link,
+  notFound,
   section,
   taskLink,
   timestampWithAge,
 } from "../components.js";
 import { h } from "../dom.js";
 import { errorSummary, number } from "../format.js";
+import { may } from "../session.js";
 import { UNFINISHED, stepCount, sum } from "../states.js";
 import { cancelWorkflow, deleteWorkflow, isCancellable, retryWorkflow } from "../workflow/actions.js";
 import { drawCard } from "../workflow/draw-card.js";
 import { cardsOf } from "../workflow/cards.js";
 import { workflowGraph } from "../workflow/graph.js";
 import { readDrawnSteps, readSummary } from "../workflow/read.js";
-import { STATUSES, reportsStatus, statusBadge, statusOf, stepsByState } from "../workflow/status.js";
+import { STATUSES, statusBadge, stepsByState } from "../workflow/status.js";
+import { writeButton } from "../writes.js";
 
 /** @type {(namespace: string, workflow: Workflow, steps: Task[]) => Content} */
-function failingStep(namespace, workflow, steps) {
-  const step = reportsStatus(workflow)
-    ? steps.find(({ id }) => id === workflow.failing_step)
-    : (steps.find(({ state }) => state === "DISCARDED") ?? steps.find(({ state }) => state === "RETRYABLE"));
-  const id = workflow.failing_step || step?.id;
-  const error = workflow.failing_error || errorSummary(step?.error ?? "");
+function failingStep(namespace, { failing_step: id, failing_error: error }, steps) {
+  const step = steps.find((one) => one.id === id);
   return (
     id &&
     h(
       "div",
       { id: "failing", class: "card", "data-key": "failing" },
       h("p", {}, "Step ", step && [h("strong", {}, step.kind || step.queue), " "], taskLink(namespace, id), " failed"),
-      error && h("p", { class: "danger" }, error),
+      error && h("p", { class: "danger" }, errorSummary(error)),
     )
   );
 }
 
 /** @type {(id: WorkflowId, workflow: Workflow, steps: Task[], signal: AbortSignal) => Content} */
 function workflowButtons(id, workflow, steps, signal) {
-  const canRetry = stepCount(workflow.counts, ["DISCARDED", "CANCELLED"]) > 0 && statusOf(workflow) !== "FAILED";
-  const canCancel = stepCount(workflow.counts, UNFINISHED) > 0 || steps.some((step) => isCancellable(step, workflow));
-  const isFailing = ["STUCK", "FAILING"].includes(statusOf(workflow));
+  if (!steps.every((step) => may("Manage", step))) return undefined;
+  const isOpen = workflow.status !== "COMPLETED";
+  const canRetry = isOpen && stepCount(workflow.counts, ["DISCARDED", "CANCELLED"]) > 0 && workflow.status !== "FAILED";
+  const canCancel = isOpen && (stepCount(workflow.counts, UNFINISHED) > 0 || steps.some(isCancellable));
+  const style = ["STUCK", "FAILING"].includes(workflow.status) && "primary";
   return [
-    canRetry && button("Retry workflow", () => retryWorkflow(id, signal), isFailing && "primary"),
-    canCancel && button("Cancel workflow", () => cancelWorkflow(id, signal)),
-    button("Delete workflow", () => deleteWorkflow(id, signal)),
+    writeButton("run-workflow", "Retry workflow", (write) => retryWorkflow(id, write, signal), {
+      applies: canRetry,
+      style,
+    }),
+    writeButton("cancel-workflow", "Cancel workflow", (write) => cancelWorkflow(id, write, signal), {
+      applies: canCancel,
+    }),
+    writeButton("delete-workflow", "Delete workflow", (write) => deleteWorkflow(id, write, signal)),
   ];
 }
 
@@ -59,6 +65,7 @@ export function workflowView({ segments: [namespace, id], signal }) {
   let summary;
   /** @type {Workflow | undefined} */
   let drawn;
+  let exists = true;
   /** @type {Card[]} */
   let cards = [];
   /** @type {Map<string, Selection>} */
@@ -76,7 +83,7 @@ export function workflowView({ segments: [namespace, id], signal }) {
 
   /** @type {(workflow: Workflow) => Content} */
   const body = (workflow) => [
-    h("p", { class: "lead" }, STATUSES[statusOf(workflow)].meaning),
+    h("p", { class: "lead" }, STATUSES[workflow.status].meaning),
     failingStep(namespace, workflow, drawn?.steps ?? []),
     details(
       [
@@ -89,14 +96,15 @@ export function workflowView({ segments: [namespace, id], signal }) {
   ];
 
   async function loadSteps() {
-    const current = await readDrawnSteps({ namespace, id }, drawn, signal);
-    if (current !== drawn) [drawn, cards] = [current, cardsOf(current)];
+    const current = await ifTaskFound(readDrawnSteps({ namespace, id }, drawn, signal));
+    if (current !== drawn) [drawn, cards] = [current, current ? cardsOf(current) : []];
   }
 
   return {
     title: `Workflow ${id}`,
     async load() {
-      summary = await readSummary({ namespace, id }, signal);
+      summary = await ifTaskFound(readSummary({ namespace, id }, signal));
+      exists = summary !== undefined;
     },
     scans: [loadSteps],
     render: () => [
@@ -107,6 +115,7 @@ export function workflowView({ segments: [namespace, id], signal }) {
         summary && workflowButtons({ namespace, id }, summary, drawn?.steps ?? [], signal),
       ),
       summary && body(summary),
+      !exists && notFound(`The namespace ${namespace} has no such workflow. It may have been deleted.`),
     ],
   };
 }

@@ -1,18 +1,16 @@
 // Retries, cancels or deletes a whole workflow, after saying what that changes.
 
-/** @import { Task, Workflow, WorkflowId } from "../types.js" */
-import { post } from "../api.js";
-import { details, muted } from "../components.js";
-import { askToConfirm } from "../dialog.js";
+/** @import { Content, Task, Workflow, WorkflowId, Write } from "../types.js" */
+import { details, footnote, muted } from "../components.js";
+import { confirmUnchanged } from "../dialog.js";
 import { h } from "../dom.js";
 import { number, plural } from "../format.js";
-import { goTo, refresh } from "../live.js";
+import { goTo } from "../live.js";
 import { notify } from "../messages.js";
 import { UNFINISHED, stepCount } from "../states.js";
 import { resource, viewUrl } from "../urls.js";
 import { readSteps, readSummary } from "./read.js";
-import { reportsStatus } from "./status.js";
-import { awaitsRedrive, isStopped } from "./steps.js";
+import { isStopped } from "./steps.js";
 
 const STEPS_NAMED_MAX = 10;
 
@@ -23,21 +21,26 @@ const STEPS_NAMED_MAX = 10;
 const readUnsuccessful = (id, signal) => readSteps(id, ["DISCARDED", "CANCELLED"], signal);
 
 /**
- * Whether cancelling the workflow changes this finished step. From feature level 10 on, it takes every dead letter.
- * @type {(step: Task, workflow: Workflow) => boolean}
+ * Whether a redrive would run this finished task. It can then be cancelled.
+ * @type {(task: Task) => boolean}
  */
-export const isCancellable = (step, workflow) =>
-  awaitsRedrive(step) || (step.state === "DISCARDED" && reportsStatus(workflow));
+export const isCancellable = (task) => task.state === "DISCARDED" || (task.step && isStopped(task));
 
-/** @type {(id: WorkflowId, action: string) => Promise<{ tasks: number }>} */
-const send = ({ namespace, id }, action) => post(`${resource(namespace, "tasks")}:act`, { action, workflow: id });
-
-/** @type {(id: WorkflowId, action: string, done: string) => Promise<void>} */
-async function act(id, action, done) {
-  const { tasks } = await send(id, action);
-  notify(`${done} ${plural(tasks, "step")}.`);
-  refresh();
+/** @type {(write: Write, id: WorkflowId, action: string, revision?: string) => Promise<number>} */
+async function send(write, { namespace, id }, action, max_revision) {
+  /** @type {{ tasks: number }} */
+  const { tasks } = await write(`${resource(namespace, "tasks")}:act`, { action, workflow: id, max_revision });
+  return tasks;
 }
+
+/**
+ * A running workflow changes all the time, so a cancel or a delete takes it as it then is, and the dialog says so.
+ * @type {(workflow: Workflow) => { revision?: string, note?: Content }}
+ */
+const guard = ({ counts, revision }) =>
+  stepCount(counts, UNFINISHED) > 0
+    ? { note: footnote("The workflow is still running. This includes steps that start or are added meanwhile.") }
+    : { revision };
 
 /** @param {Task[]} steps */
 function stepList(steps) {
@@ -48,45 +51,60 @@ function stepList(steps) {
   return items.length > 0 && h("ul", {}, items, rest > 0 && h("li", {}, `and ${number(rest)} more`));
 }
 
-/** @type {(id: WorkflowId, signal: AbortSignal) => Promise<void>} */
-export async function retryWorkflow(id, signal) {
-  const steps = (await readUnsuccessful(id, signal)).steps.reverse();
-  const cancelled = steps.filter((step) => step.state === "CANCELLED" && !isStopped(step));
-  const entries = [
-    ["Cancelled steps to revive", stepList(cancelled)],
-    ["Dead-lettered steps to retry", stepList(steps.filter(({ state }) => state === "DISCARDED"))],
-    ["Stopped steps to resume", stepList(steps.filter(isStopped))],
-  ];
-  const content = [
-    cancelled.length > 0 && h("p", { class: "danger" }, `This revives ${plural(cancelled.length, "cancelled step")}.`),
-    details(entries, "scope"),
-  ];
-  if (await askToConfirm(`Retry ${plural(steps.length, "step")}`, "primary", content, signal))
-    await act(id, "RUN", "Retried");
-}
+/** @typedef {(id: WorkflowId, write: Write, signal: AbortSignal) => Promise<void>} WorkflowAction */
 
-/** @type {(id: WorkflowId, signal: AbortSignal) => Promise<void>} */
-export async function cancelWorkflow(id, signal) {
-  const workflow = await readUnsuccessful(id, signal);
-  const unfinished = stepCount(workflow.counts, UNFINISHED);
-  const running = stepCount(workflow.counts, ["RUNNING"]);
-  const failed = workflow.steps.filter((step) => isCancellable(step, workflow)).length;
-  const content = [
-    unfinished > 0 && h("p", {}, `This cancels ${plural(unfinished, "unfinished step")}, including any cleanup steps.`),
-    running > 0 && h("p", {}, "What a running or completed step has already done is not undone."),
-    failed > 0 && h("p", {}, `A redrive will no longer run ${plural(failed, "dead-lettered or stopped step")}.`),
-  ];
-  if (await askToConfirm(`Cancel ${plural(unfinished + failed, "step")}`, "destructive", content, signal))
-    await act(id, "CANCEL", "Cancelled");
-}
+/** @type {WorkflowAction} */
+export const retryWorkflow = (id, write, signal) =>
+  confirmUnchanged(signal, async () => {
+    const workflow = await readUnsuccessful(id, signal);
+    const steps = workflow.steps.reverse();
+    if (steps.length === 0) return notify("No steps to retry.");
+    const cancelled = steps.filter((step) => step.state === "CANCELLED" && !isStopped(step));
+    const entries = [
+      ["Cancelled steps to revive", stepList(cancelled)],
+      ["Dead-lettered steps to retry", stepList(steps.filter(({ state }) => state === "DISCARDED"))],
+      ["Stopped steps to resume", stepList(steps.filter(isStopped))],
+    ];
+    const content = [
+      cancelled.length > 0 &&
+        h("p", { class: "danger" }, `This revives ${plural(cancelled.length, "cancelled step")}.`),
+      details(entries, "scope"),
+    ];
+    const act = async () => notify(`Retried ${plural(await send(write, id, "RUN", workflow.revision), "step")}.`);
+    return { label: `Retry ${plural(steps.length, "step")}`, style: "primary", content, act };
+  });
 
-/** @type {(id: WorkflowId, signal: AbortSignal) => Promise<void>} */
-export async function deleteWorkflow(id, signal) {
-  const { counts } = await readSummary(id, signal);
-  const unfinished = stepCount(counts, UNFINISHED);
-  const loss = unfinished > 0 && `This includes ${plural(unfinished, "unfinished step")}. `;
-  const warning = h("p", { class: "danger" }, loss, "Deleting cannot be undone.");
-  if (!(await askToConfirm(`Delete ${plural(stepCount(counts), "step")}`, "destructive", warning, signal))) return;
-  await send(id, "DELETE");
-  goTo(viewUrl("workflows", id.namespace));
-}
+/** @type {WorkflowAction} */
+export const cancelWorkflow = (id, write, signal) =>
+  confirmUnchanged(signal, async () => {
+    const workflow = await readUnsuccessful(id, signal);
+    const unfinished = stepCount(workflow.counts, UNFINISHED);
+    const running = stepCount(workflow.counts, ["RUNNING"]);
+    const failed = workflow.steps.filter(isCancellable).length;
+    if (unfinished + failed === 0) return notify("No steps to cancel.");
+    const { revision, note } = guard(workflow);
+    const content = [
+      unfinished > 0 &&
+        h("p", {}, `This cancels ${plural(unfinished, "unfinished step")}, including any cleanup steps.`),
+      running > 0 && h("p", {}, "What a running or completed step has already done is not undone."),
+      failed > 0 && h("p", {}, `A redrive will no longer run ${plural(failed, "dead-lettered or stopped step")}.`),
+      note,
+    ];
+    const act = async () => notify(`Cancelled ${plural(await send(write, id, "CANCEL", revision), "step")}.`);
+    return { label: `Cancel ${plural(unfinished + failed, "step")}`, style: "destructive", content, act };
+  });
+
+/** @type {WorkflowAction} */
+export const deleteWorkflow = (id, write, signal) =>
+  confirmUnchanged(signal, async () => {
+    const workflow = await readSummary(id, signal);
+    const unfinished = stepCount(workflow.counts, UNFINISHED);
+    const loss = unfinished > 0 && `This includes ${plural(unfinished, "unfinished step")}. `;
+    const { revision, note } = guard(workflow);
+    const content = [h("p", { class: "danger" }, loss, "Deleting cannot be undone."), note];
+    async function act() {
+      await send(write, id, "DELETE", revision);
+      goTo(viewUrl("workflows", id.namespace));
+    }
+    return { label: `Delete ${plural(stepCount(workflow.counts), "step")}`, style: "destructive", content, act };
+  });

@@ -4,6 +4,8 @@
 import { sum } from "../states.js";
 
 const SIMILAR_CARDS_MAX = 10;
+// More siblings than this share cards whatever their kinds, and then whatever their queues.
+const SIBLING_CARDS_MAX = 50;
 // Enough for any workflow as it was created. Tasks added later could nest too deeply to draw.
 const CARDS_MAX = 2_000;
 
@@ -66,9 +68,15 @@ export function cardsOf({ steps, next_page_token }) {
   const cards = [{ steps: [last], isAdded: false }];
   /** @type {(siblings: Task[], parent: Card) => void} */
   function addCards(siblings, parent) {
-    for (const similar of groupBy(siblings, (step) => JSON.stringify([step.queue, step.kind, isAdded(step)])).values())
-      for (const steps of similar.length > SIMILAR_CARDS_MAX ? [similar] : similar.map((step) => [step]))
-        cards.push({ steps, parent, isAdded: isAdded(steps[0]) });
+    /** @type {(keyOf: (step: Task) => string[]) => Task[][]} */
+    const merged = (keyOf) =>
+      [...groupBy(siblings, (step) => JSON.stringify([keyOf(step), isAdded(step)])).values()].flatMap((similar) =>
+        similar.length > SIMILAR_CARDS_MAX ? [similar] : similar.map((step) => [step]),
+      );
+    let groups = merged(({ queue, kind }) => [queue, kind]);
+    if (groups.length > SIBLING_CARDS_MAX) groups = merged(({ queue }) => [queue]);
+    if (groups.length > SIBLING_CARDS_MAX) groups = merged(() => []);
+    for (const steps of groups) cards.push({ steps, parent, isAdded: isAdded(steps[0]) });
   }
   // The loop also visits the cards that it adds.
   for (const card of cards) {

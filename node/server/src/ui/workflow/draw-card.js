@@ -46,12 +46,13 @@ const errorLine = (step) =>
 
 /** @type {(card: Card) => Content} */
 function title({ steps, isAdded }) {
-  const [{ kind, queue, cleanup }] = steps;
+  /** @type {(field: "kind" | "queue") => string | false} */
+  const shared = (field) => steps.every((step) => step[field] === steps[0][field]) && steps[0][field];
   return h(
     "div",
     {},
-    h("strong", {}, steps.length > 1 && `${number(steps.length)} × `, kind || queue),
-    cleanup && badge("Cleanup", "info"),
+    h("strong", {}, steps.length > 1 && `${number(steps.length)} × `, shared("kind") || shared("queue") || "steps"),
+    steps.every((step) => step.cleanup) && badge("Cleanup", "info"),
     isAdded && badge("Added later", "neutral"),
   );
 }

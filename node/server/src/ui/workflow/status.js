@@ -3,53 +3,24 @@
 /** @import { Content, State, StepCount, WorkflowSummary } from "../types.js" */
 import { badge } from "../components.js";
 import { number } from "../format.js";
-import { FAILED, STATES, stepCount } from "../states.js";
+import { STATES } from "../states.js";
 
 /**
- * Those that need attention come first. `state` is the nearest filter that a store below feature level 10 has.
- * @type {Record<string, { label: string, tone: string, state: State, meaning: string }>}
+ * Those that need attention come first.
+ * @type {Record<string, { label: string, tone: string, meaning: string }>}
  */
 export const STATUSES = {
-  STUCK: {
-    label: "Stuck",
-    tone: "danger",
-    state: "DISCARDED",
-    meaning: "Nothing runs until a dead-lettered step is retried.",
-  },
-  FAILING: {
-    label: "Failing",
-    tone: "warning",
-    state: "RUNNING",
-    meaning: "Unfinished, with a step that is retrying or dead-lettered.",
-  },
-  RUNNING: { label: "Running", tone: "info", state: "RUNNING", meaning: "Unfinished, and no step is failing." },
-  COMPLETED: { label: "Completed", tone: "success", state: "COMPLETED", meaning: "It reached its end." },
-  CANCELLED: {
-    label: "Cancelled",
-    tone: "neutral",
-    state: "CANCELLED",
-    meaning: "A step was cancelled, and nothing runs any more.",
-  },
-  FAILED: { label: "Failed", tone: "danger", state: "CANCELLED", meaning: "It cannot resume." },
+  STUCK: { label: "Stuck", tone: "danger", meaning: "Nothing runs until a dead-lettered step is retried." },
+  FAILING: { label: "Failing", tone: "warning", meaning: "Unfinished, with a step that is retrying or dead-lettered." },
+  RUNNING: { label: "Running", tone: "info", meaning: "Unfinished, and no step is failing." },
+  COMPLETED: { label: "Completed", tone: "success", meaning: "It reached its end." },
+  CANCELLED: { label: "Cancelled", tone: "neutral", meaning: "A step was cancelled, and nothing runs any more." },
+  FAILED: { label: "Failed", tone: "danger", meaning: "It cannot resume." },
 };
 
-/** @type {(workflow: WorkflowSummary) => boolean} */
-export const reportsStatus = ({ status }) => Object.hasOwn(STATUSES, status);
-
-/**
- * Below feature level 10 this is an estimate: a failure that an `always` step has handled also counts as stuck.
- * @type {(workflow: WorkflowSummary) => string}
- */
-export function statusOf(workflow) {
-  const { status, state, counts } = workflow;
-  if (reportsStatus(workflow)) return status;
-  if (state === "RUNNING" && stepCount(counts, FAILED) > 0) return "FAILING";
-  return state === "DISCARDED" ? "STUCK" : state;
-}
-
 /** @type {(workflow: WorkflowSummary) => Content} */
-export function statusBadge(workflow) {
-  const { label, tone } = STATUSES[statusOf(workflow)];
+export function statusBadge({ status }) {
+  const { label, tone } = STATUSES[status];
   return badge(label, tone);
 }
 

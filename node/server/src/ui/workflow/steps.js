@@ -24,12 +24,6 @@ export const shownState = (task) =>
 export const isBlocked = (task) =>
   task.cleanup ? task.state === "PENDING" : task.needs_success && task.children + task.children_failed > 0;
 
-/**
- * Whether a redrive would run the step. It can then be cancelled, although it has finished.
- * @type {(task: Task) => boolean}
- */
-export const awaitsRedrive = (task) => task.step && (task.state === "DISCARDED" || isStopped(task));
-
 /** @type {(task: Task) => boolean} */
 export const isUnfinishedStep = ({ step, state }) => step && UNFINISHED.includes(state);
 

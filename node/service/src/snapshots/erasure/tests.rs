@@ -16,7 +16,6 @@ use raft::testing::cluster::SOON;
 use state::commands::{
     Action, Claim, Command, Effect, Lease, Settle, SettleAction, Target, TaskAction,
 };
-use state::model::Level;
 use state::testing::records::{delete, put, write};
 use state::testing::{id, name};
 use storage::files::paths_in;
@@ -58,14 +57,12 @@ impl Rig {
                 Arc::default(),
             )
         });
-        let rig = Rig {
+        Rig {
             jobs: jobs.collect(),
             cluster,
             started: Instant::now(),
             hour: 0,
-        };
-        rig.write(Command::SetLevel(Level::LATEST)).await;
-        rig
+        }
     }
 
     /// Returns once every member has applied the command.
@@ -100,8 +97,8 @@ impl Rig {
         let claim = Claim {
             namespace: name("n"),
             queues: vec![name("q")],
-            tasks_max: 1,
-            bytes_max: 1 << 20,
+            max_tasks: 1,
+            max_bytes: 1 << 20,
             lease_ms: 0,
             claim_id: "c".into(),
             worker: String::new(),
@@ -135,6 +132,7 @@ impl Rig {
             namespace: name("n"),
             target,
             action: Action::Delete,
+            seen: None,
         }))
         .await;
         self.change_record("delete", delete("key")).await;

@@ -1,4 +1,4 @@
-//! The effects of a transaction, and the feature level that each requires.
+//! The effects of a transaction.
 
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::effect::Effect as RequestedEffect;
@@ -8,11 +8,11 @@ use crate::commands::transaction::effects::{
     Acquire, Add, Delete, ExtendLease, Put, Release, ReportProgress, SettleTask,
 };
 use crate::legacy::LegacyCreateEffect;
-use crate::model::{CreateEffect, Feature, Level, Links, Name, NewTask, UniqueKey};
+use crate::model::{CreateEffect, Links, Name, NewTask, UniqueKey};
 use crate::validate::{Fields, Invalid};
 
 macro_rules! effects {
-    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?, needs $feature:ident;)*) => {
+    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?;)*) => {
         /// Persisted as postcard: only append variants.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         pub enum Effect {
@@ -23,12 +23,6 @@ macro_rules! effects {
             pub fn rule(&self) -> &dyn EffectRule {
                 match self {
                     $(Effect::$name(effect) => effect,)*
-                }
-            }
-
-            pub fn level(&self) -> Level {
-                match self {
-                    $(Effect::$name(_) => Feature::$feature.level(),)*
                 }
             }
 
@@ -47,31 +41,23 @@ macro_rules! effects {
 }
 
 effects! {
-    Put(Put) from Put, needs Records;
-    Delete(Delete) from Delete, needs Records;
-    Add(Add) from Add, needs Records;
-    Acquire(Acquire) from Acquire, needs Records;
+    Put(Put) from Put;
+    Delete(Delete) from Delete;
+    Add(Add) from Add;
+    Acquire(Acquire) from Acquire;
     /// Up to feature level 4, as is `CreateLinked`.
     #[serde(with = "LegacyCreateEffect::<Option<UniqueKey>>")]
-    Create(CreateEffect), needs Records;
-    Settle(SettleTask), needs Records;
-    Release(Release), needs Records;
-    Extend(ExtendLease), needs Records;
+    Create(CreateEffect);
+    Settle(SettleTask);
+    Release(Release);
+    Extend(ExtendLease);
     #[serde(with = "LegacyCreateEffect::<(Option<UniqueKey>, Links)>")]
-    CreateLinked(CreateEffect), needs Links;
-    CreateTask(CreateEffect), needs TaskDetails;
-    Progress(ReportProgress), needs TransactionProgress;
+    CreateLinked(CreateEffect);
+    CreateTask(CreateEffect);
+    Progress(ReportProgress);
 }
 
 impl CreateEffect {
-    /// Picks the effect format for a store at this feature level.
-    pub fn at_level(self, level: Level) -> Effect {
-        match level.has(Feature::TaskDetails) {
-            true => Effect::CreateTask(self),
-            false => self.into_legacy(),
-        }
-    }
-
     /// Picks the effect format that has no task details.
     pub fn into_legacy(self) -> Effect {
         match self.new.options.links == Links::default() {

@@ -4,9 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::{Effect, HeldLease};
 use crate::data::State;
-use crate::model::{Feature, Key, Level, Name, NewTask, payload_hash};
-
-const VALUE_BYTES_MAX_AT_FIRST: usize = 256 << 10;
+use crate::model::{Key, Name, NewTask, payload_hash};
 
 /// A transaction: if all conditions hold, all effects are applied atomically.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -25,18 +23,6 @@ pub struct Write {
 }
 
 impl Write {
-    pub fn level(&self) -> Level {
-        let levels = self.effects.iter().map(|effect| match effect {
-            Effect::Put(put) if put.value.len() > VALUE_BYTES_MAX_AT_FIRST => {
-                Feature::LargeRecords.level()
-            }
-            Effect::CreateTask(create) => effect.level().max(create.new.level()),
-            Effect::Settle(settle) => effect.level().max(settle.action.level()),
-            effect => effect.level(),
-        });
-        levels.max().unwrap_or(Feature::Records.level())
-    }
-
     pub fn new_tasks(&self) -> impl Iterator<Item = &NewTask> {
         let created = self.effects.iter().filter_map(Effect::creates);
         created.map(|(_, task)| task)

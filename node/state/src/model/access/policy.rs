@@ -41,7 +41,7 @@ impl AccessPolicy {
         }
         let (permission, scope) =
             queue_permission(permission, &scope).unwrap_or((permission, scope));
-        // Older members and clients do not know `Monitor`, and `Read` includes it.
+        // A denial names `Read`, which includes `Monitor`.
         let permission = match permission {
             Permission::Monitor => Permission::Read,
             other => other,
@@ -172,7 +172,7 @@ impl AccessPolicy {
         self.rules.iter().flat_map(|rule| &rule.to)
     }
 
-    pub(crate) fn granting<'a>(
+    pub fn granting<'a>(
         &'a self,
         caller: &'a Caller,
         permission: Permission,
@@ -206,7 +206,7 @@ impl AccessRule {
             .any(|one| one.covers(namespace.as_str()))
     }
 
-    fn patterns(&self, of: ResourceKind) -> &[Pattern] {
+    pub fn patterns(&self, of: ResourceKind) -> &[Pattern] {
         let (own, other) = match of {
             ResourceKind::Queues => (&self.queues, &self.keys),
             ResourceKind::Records => (&self.keys, &self.queues),

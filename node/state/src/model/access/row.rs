@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{AccessPolicy, AccessRule, Feature, Level, Pattern, Permission};
+use crate::model::AccessPolicy;
 use limits::ISSUER_REPLACED_MS;
 
 /// How many previous issuers remain valid.
@@ -105,20 +105,6 @@ pub struct Issuer {
 }
 
 impl AccessRow {
-    /// The lowest feature level that can store this row. Users and groups are valid only with a provider.
-    pub fn level(&self) -> Level {
-        let is_extended = |rule: &AccessRule| {
-            rule.may.contains(&Permission::Monitor)
-                || !rule.namespaces.iter().all(Pattern::is_exact)
-        };
-        let feature = match &self.oidc {
-            Some(oidc) if !oidc.extra_audiences.is_empty() => Feature::ExtraAudiences,
-            None if !self.access.rules.iter().any(is_extended) => Feature::Authorization,
-            _ => Feature::ExtendedAccess,
-        };
-        feature.level()
-    }
-
     /// The issuers that are valid at a wall time, and until when.
     pub fn issuers(&self, wall_time_ms: u64) -> impl Iterator<Item = (&Issuer, u64)> {
         let current = self.issuer.iter().map(|issuer| (issuer, u64::MAX));

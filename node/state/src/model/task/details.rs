@@ -13,9 +13,9 @@ use limits::{DETAILS_OVERHEAD_BYTES, LABEL_OVERHEAD_BYTES};
 pub struct Details {
     pub(crate) labels: Box<[Box<str>]>,
     /// The timeout of each attempt, or 0.
-    pub(crate) run_ms_max: u64,
+    pub(crate) timeout_ms: u64,
     /// The expiration, or `NONE`.
-    pub(crate) start_by_ms: WallTime,
+    pub(crate) expires_ms: WallTime,
     /// The task runs only if all its children complete.
     pub needs_success: bool,
     carried: Carried,
@@ -26,8 +26,8 @@ impl Details {
     pub fn of(task: &v1::NewTask, carried: Carried) -> Option<Box<Details>> {
         let details = Details {
             labels: task.labels.iter().map(|label| label[..].into()).collect(),
-            run_ms_max: task.run_ms_max,
-            start_by_ms: WallTime(task.start_by_ms),
+            timeout_ms: task.timeout_ms,
+            expires_ms: WallTime(task.expires_ms),
             needs_success: task.needs_success,
             carried,
         };
@@ -38,15 +38,15 @@ impl Details {
     pub fn encode_typed(&self) -> Vec<u8> {
         let Details {
             labels,
-            run_ms_max,
-            start_by_ms,
+            timeout_ms,
+            expires_ms,
             needs_success,
             carried: _,
         } = self;
         let message = v1::NewTask {
             labels: labels.iter().map(|label| label.to_string()).collect(),
-            run_ms_max: *run_ms_max,
-            start_by_ms: start_by_ms.0,
+            timeout_ms: *timeout_ms,
+            expires_ms: expires_ms.0,
             needs_success: *needs_success,
             ..v1::NewTask::default()
         };
@@ -91,14 +91,14 @@ impl DetailsRow {
     pub(crate) fn view(&self, task: &mut v1::Task) -> Carried {
         let Details {
             labels,
-            run_ms_max,
-            start_by_ms,
+            timeout_ms,
+            expires_ms,
             needs_success,
             carried,
         } = &self.details;
         task.needs_success = *needs_success;
         task.labels = labels.iter().map(|label| label.to_string()).collect();
-        (task.run_ms_max, task.start_by_ms) = (*run_ms_max, start_by_ms.0);
+        (task.timeout_ms, task.expires_ms) = (*timeout_ms, expires_ms.0);
         task.progress = self.progress.to_string();
         carried.clone()
     }

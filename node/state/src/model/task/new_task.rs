@@ -8,7 +8,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use taskstore_proto::v1;
 
-use crate::model::{Carried, Details, Feature, Level, Name, TaskId, carried, payload_hash};
+use crate::model::{Carried, Details, Name, TaskId, carried, payload_hash};
 use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct NewTask {
     pub not_before_ms: u64,
     pub lease_ms: u64,
     /// From feature level 2 on, 0 selects the default.
-    pub attempts_max: u32,
+    pub max_attempts: u32,
     /// The first 128 bits of BLAKE3, computed by the proposer because apply never reads payloads.
     pub payload_hash: [u8; 16],
     pub payload: Bytes,
@@ -78,7 +78,7 @@ impl Creation {
                 0 => LEASE_MS_DEFAULT,
                 named => named,
             },
-            attempts_max: new.attempts_max,
+            max_attempts: new.max_attempts,
             payload_hash,
             payload: new.payload,
         };
@@ -95,6 +95,7 @@ impl Creation {
             unique,
             links,
             details,
+            delay_ms: new.delay_ms,
             step: StepOptions {
                 is_cleanup: new.cleanup,
                 waits_with: (!new.waits_with.is_empty())
@@ -118,15 +119,6 @@ impl Creation {
             .details
             .as_ref()
             .is_some_and(|it| it.needs_success)
-    }
-
-    /// The feature level that its options require, beyond that of its command.
-    pub fn level(&self) -> Level {
-        match self.needs_success() {
-            _ if self.options.step.is_set() => Feature::FanOut.level(),
-            true => Feature::Workflows.level(),
-            false => Level::FIRST,
-        }
     }
 
     /// The size of the payload and details. The other fields are negligible.
@@ -159,6 +151,8 @@ pub struct TaskOptions {
     pub unique: Option<UniqueKey>,
     pub links: Links,
     pub details: Option<Box<Details>>,
+    /// If not 0, the receiving member has computed `not_before_ms` from it.
+    pub delay_ms: u64,
     pub step: StepOptions,
 }
 

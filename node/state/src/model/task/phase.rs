@@ -60,6 +60,11 @@ pub enum Phase {
     // From feature level 9 on:
     /// Like `RunningFor`, but only the worker still has the payload.
     RunningWithoutPayload(RunningLease, u32),
+    // From feature level 11 on:
+    /// Like `Backoff`, for a crash suspect that a claim had to skip.
+    Isolated {
+        until_ms: DelayTime,
+    },
 }
 
 impl Phase {

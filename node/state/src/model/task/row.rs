@@ -29,7 +29,7 @@ pub struct TaskRow {
     pub lease_ms: u32,
     pub queue: QueueId,
     pub payload_bytes: u32,
-    pub attempts_max: u16,
+    pub max_attempts: u16,
     pub priority: u8,
     pub(crate) fresh: InitialPhase,
 }
@@ -37,7 +37,8 @@ pub struct TaskRow {
 impl TaskRow {
     /// Whether the task may be what crashes its workers. One lease expiration is ordinary, as in a node failure.
     pub(crate) fn is_suspect(&self) -> bool {
-        self.history().abandonments >= 2
+        let history = self.history();
+        history.lease_expirations - history.excused_expirations >= 2
     }
 
     pub fn history(&self) -> &History {
@@ -96,7 +97,9 @@ impl TaskRow {
             Phase::Running(_) | Phase::RunningFor(..) | Phase::RunningWithoutPayload(..) => {
                 TaskState::Running
             }
-            Phase::Retryable { .. } | Phase::Backoff { .. } => TaskState::Retryable,
+            Phase::Retryable { .. } | Phase::Backoff { .. } | Phase::Isolated { .. } => {
+                TaskState::Retryable
+            }
             Phase::Completed(_) | Phase::CompletedWithPayload(_) => TaskState::Completed,
             Phase::Discarded { .. } | Phase::DiscardedWithPayload { .. } => TaskState::Discarded,
             Phase::Cancelled { .. } | Phase::Replaced { .. } => TaskState::Cancelled,
@@ -202,8 +205,10 @@ pub struct History {
     pub phase: Phase,
     /// Failed attempts.
     pub failures: u32,
-    /// Lease expirations.
-    pub abandonments: u32,
+    /// Stops at its maximum, which only an SQS message can reach.
+    pub lease_expirations: u16,
+    /// How many of them came before the task's latest progress.
+    pub excused_expirations: u16,
     /// The token of the current or last lease.
     pub token: u64,
     /// Makes the last settle idempotent, even after a failure that will be retried.
@@ -214,6 +219,11 @@ pub struct History {
 }
 
 impl History {
+    /// Whether an attempt has failed or lost its lease.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failures > 0 || self.lease_expirations > 0
+    }
+
     pub fn is_settled(&self) -> bool {
         let last = self.last_settle;
         last.is_some_and(|last| last.token == self.token)
@@ -251,7 +261,8 @@ impl History {
         History {
             phase,
             failures: 0,
-            abandonments: 0,
+            lease_expirations: 0,
+            excused_expirations: 0,
             token: 0,
             last_settle: None,
             error: None,

@@ -4,7 +4,7 @@ use super::choices::any_variant;
 use super::commands::Draw;
 use super::topics::Topic::*;
 use crate::commands::{Action, Target, TaskAction, TaskFilter};
-use crate::model::{Feature, TaskState};
+use crate::model::{Feature, Seen, TaskState};
 use crate::query::Selection;
 
 impl Draw<'_> {
@@ -27,11 +27,21 @@ impl Draw<'_> {
             Action::Delete, 2 => Action::Delete,
             Action::Prune, usize::from(self.is_at(Feature::NeededResults)) => Action::Prune,
             Action::Purge, usize::from(self.is_at(Feature::WorkflowActions)) => Action::Purge,
+            Action::RunUnexpired, usize::from(self.is_at(Feature::SkipExpired)) => Action::RunUnexpired,
         });
+        let is_guarded = may_search && self.is_at(Feature::GuardedActions) && self.percent(25);
+        let recent = || Seen {
+            revision: self
+                .state
+                .revision()
+                .saturating_sub(self.one_of(&[0, 2, 20])),
+            lease_token: self.one_of(&[0, u64::MAX]),
+        };
         TaskAction {
             namespace: self.namespace.clone(),
             target,
             action,
+            seen: is_guarded.then(recent),
         }
     }
 

@@ -42,7 +42,7 @@ impl Draw<'_> {
             now_ms + 1_000,
             now_ms + 4_000,
         ];
-        let start_by_ms = self.option(Expiration, &expirations);
+        let expires_ms = self.option(Expiration, &expirations);
         let needs_success = self.option(Workflows, &[false, true]);
         let has_details = self.is_at(Feature::TaskDetails);
         let if_details = |text: &str| String::from(if has_details { text } else { "" });
@@ -53,19 +53,20 @@ impl Draw<'_> {
             content_type: self.option(Searches, &["", "text/plain"]).into(),
             priority: self.or_extreme(self.option(Priorities, &[1, 1, 0, 2]), &[9]),
             not_before_ms,
+            delay_ms: self.option(Updates, &[0, not_before_ms.saturating_sub(now_ms)]),
             lease_ms: self.or_extreme(1_000, &[0, 100, 86_400_000]),
-            attempts_max: self.or_extreme(self.one_of(&[2, 2, 1]), &[fewest_attempts, 1_000]),
+            max_attempts: self.or_extreme(self.one_of(&[2, 2, 1]), &[fewest_attempts, 1_000]),
             unique_key: unique_key.into(),
             unique_running: has_key(),
             replace: has_key(),
             group: self.group().into(),
             parent: parent.filter(|it| *it != id).unwrap_or_default(),
             labels: self.labels(),
-            run_ms_max: self.option(Timeouts, &[0, 0, 600, 1_800]),
-            start_by_ms: if start_by_ms < not_before_ms {
+            timeout_ms: self.option(Timeouts, &[0, 0, 600, 1_800]),
+            expires_ms: if expires_ms < not_before_ms {
                 0
             } else {
-                start_by_ms
+                expires_ms
             },
             needs_success,
             cleanup: !needs_success && self.option(FanOut, &[false, true]),

@@ -15,8 +15,8 @@ impl Draw<'_> {
         Claim {
             namespace: self.namespace.clone(),
             queues,
-            tasks_max: self.or_extreme(self.one_of(&[1, 1, 2, 3]), &[0, 1_000]),
-            bytes_max: self.one_of(&[100, 100, 4, 0]),
+            max_tasks: self.or_extreme(self.one_of(&[1, 1, 2, 3]), &[0, 1_000]),
+            max_bytes: self.one_of(&[100, 100, 4, 0]),
             lease_ms: self.lease_ms(),
             claim_id: match self.option(StaleLeases, &["", "c", "d"]) {
                 "" => self.unique.clone(),

@@ -19,7 +19,7 @@ pub struct Run {
 
 impl Run {
     pub fn new(level: Level, choices: &Choices, is_verbose: bool) -> Run {
-        let world = World::with(limits(choices));
+        let world = World::before_first_entry(limits(choices));
         let mut run = Run {
             restarted: reload(&world.state),
             world,

@@ -14,20 +14,29 @@ impl Draw<'_> {
     pub fn schedule_change(&self) -> ScheduleChange {
         let (now_ms, has_details) = (self.world.wall_time_ms, self.is_at(Feature::TaskDetails));
         let schedule = || name(&self.below(5).to_string());
+        let updates = usize::from(self.is_at(Feature::PartialUpdates));
+        let set = || {
+            // Apply reads only the queue, the times and the pause of a definition.
+            let definition = v1::Schedule {
+                queue: self.queue().to_string(),
+                every_ms: self.one_of(&[2_000, 9_000]),
+                ..Default::default()
+            };
+            SetSchedule {
+                namespace: self.namespace.clone(),
+                name: schedule(),
+                definition: definition.encode_to_vec().into(),
+                next_ms: self.one_of(&[0, now_ms + 2_000, now_ms + 9_000]),
+            }
+        };
         any_variant!(self, ScheduleChange {
-            ScheduleChange::Set(_), 3 => {
-                // Apply reads only the queue and the times of a definition.
-                let definition = v1::Schedule {
-                    queue: self.queue().to_string(),
-                    every_ms: self.one_of(&[2_000, 9_000]),
-                    ..Default::default()
-                };
-                ScheduleChange::Set(SetSchedule {
-                    namespace: self.namespace.clone(),
-                    name: schedule(),
-                    definition: definition.encode_to_vec().into(),
-                    next_ms: self.one_of(&[0, now_ms + 2_000, now_ms + 9_000]),
-                })
+            ScheduleChange::Set(_), 3 => ScheduleChange::Set(set()),
+            ScheduleChange::Redefine(_), updates => ScheduleChange::Redefine(set()),
+            ScheduleChange::Pause { .. }, updates => ScheduleChange::Pause { namespace: self.namespace.clone(), name: schedule() },
+            ScheduleChange::Resume { .. }, updates => {
+                let (namespace, name) = (self.namespace.clone(), schedule());
+                let row = self.state.schedule(&namespace, &name).filter(|_| self.percent(90));
+                ScheduleChange::Resume { revision: row.map_or(0, |row| row.revision), namespace, name, next_ms: now_ms + 2_000 }
             },
             ScheduleChange::Delete { .. }, 1 => ScheduleChange::Delete { namespace: self.namespace.clone(), name: schedule() },
             ScheduleChange::Tick(_), 4 * usize::from(!has_details) => ScheduleChange::Tick(self.ticks(Format::Linked)),

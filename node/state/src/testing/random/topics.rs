@@ -75,6 +75,8 @@ topics! {
     FanOut 60 FanOut;
     GroupOverrides 30 GroupOverrides;
     Unhandled 30 UnhandledReleases;
+    /// Changes of single settings, and creates with a relative delay.
+    Updates 30 PartialUpdates;
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

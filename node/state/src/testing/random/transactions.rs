@@ -127,7 +127,7 @@ impl Draw<'_> {
                 key: self.record().0,
                 holder: "me".into(),
                 lease_ms: 3_000,
-                drop: self.coin(),
+                ephemeral: self.coin(),
             }),
             Effect::Release(_), records => {
                 let (key, _, token) = self.record();

@@ -1,7 +1,7 @@
 //! Users, groups, namespace patterns and the `Monitor` permission.
 
 use super::*;
-use crate::model::{Feature, OidcProvider};
+use crate::model::OidcProvider;
 
 fn row_with(rule: AccessRule) -> AccessRow {
     AccessRow {
@@ -74,9 +74,8 @@ fn a_namespace_pattern_applies_to_checks_and_lists() {
 }
 
 #[test]
-fn each_extension_needs_its_level_and_survives_encoding() {
+fn each_extension_survives_encoding() {
     let plain = || rule("a", &[Permission::Read]);
-    assert_eq!(row_with(plain()).level(), Feature::Authorization.level());
     let oidc = OidcProvider {
         issuer: "i".into(),
         audience: "a".into(),
@@ -98,13 +97,12 @@ fn each_extension_needs_its_level_and_survives_encoding() {
         extra_audiences: vec!["b".into()],
         ..oidc.clone()
     };
-    for (row, feature) in [
-        (row_with(monitor), Feature::ExtendedAccess),
-        (row_with(pattern), Feature::ExtendedAccess),
-        (with_oidc(oidc), Feature::ExtendedAccess),
-        (with_oidc(two_audiences), Feature::ExtraAudiences),
+    for row in [
+        row_with(monitor),
+        row_with(pattern),
+        with_oidc(oidc),
+        with_oidc(two_audiences),
     ] {
-        assert_eq!(row.level(), feature.level());
         assert_eq!(
             postcard::from_bytes(&postcard::to_vec(&row).unwrap()),
             Ok(row)

@@ -11,13 +11,13 @@ use crate::commands::{
     WithCaller, Write,
 };
 use crate::model::{
-    AccessPolicy, AccessRow, AccessRule, Caller, CreateTasks, Issuer, Level, Limits, Links, Name,
-    Pattern, Permission, Rejection, Scope, TaskOptions, disjoint,
+    AccessPolicy, AccessRow, AccessRule, Caller, CreateTasks, Issuer, Links, Name, Pattern,
+    Permission, Rejection, Scope, TaskOptions, disjoint,
 };
 use crate::testing::records::key;
 use crate::testing::{
     World, action_of, claim_of, complete, create_of, id, lease_of, name, reload, settle_effect,
-    task,
+    task, with_options,
 };
 
 fn token(name: &str) -> Caller {
@@ -139,7 +139,7 @@ fn wildcards_are_trailing_and_patterns_nest() {
 }
 
 fn world() -> World {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     world.create("mail", vec![task("m1"), task("m2")]);
     world.create("orders", vec![task("o1")]);
     world.create("reports-1", vec![task("r1")]);
@@ -227,10 +227,10 @@ fn a_child_requires_create_on_the_queue_of_its_parent() {
             parent: Some(id(parent)),
             ..Links::default()
         };
-        (task(child), (None, links).into()).into()
+        with_options(task(child), (None, links))
     };
     let create = create_of("mail", vec![child("c1", "p"), child("c2", "q")]);
-    match world.one(called("web", Command::CreateLinked(create))) {
+    match world.one(called("web", Command::CreateTasks(create))) {
         Outcome::Created(results) => {
             assert_eq!(results[0], Err(Rejection::TaskNotFound { id: id("p") }));
             assert!(results[1].is_ok(), "{results:?}");
@@ -251,11 +251,11 @@ impl World {
             namespace: name("ns"),
             queue,
             tasks: vec![
-                (task(parent), TaskOptions::default()).into(),
-                (task(first), (None, links).into()).into(),
+                with_options(task(parent), TaskOptions::default()),
+                with_options(task(first), (None, links)),
             ],
         };
-        let made = self.one(Command::CreateLinked(create));
+        let made = self.one(Command::CreateTasks(create));
         assert!(matches!(made, Outcome::Created(made) if made.iter().all(Result::is_ok)));
     }
 }
@@ -303,7 +303,7 @@ fn a_transaction_on_an_unauthorized_task_is_rejected() {
 #[test]
 fn a_retried_claim_gets_only_tasks_of_its_own_queues() {
     let mut world = world();
-    let ids = |claimed: Vec<crate::commands::Claimed<crate::legacy::LegacyTask>>| {
+    let ids = |claimed: Vec<crate::commands::Claimed<taskstore_proto::v1::Task>>| {
         let ids = claimed.into_iter().map(|one| one.task.id.to_string());
         ids.collect::<Vec<_>>()
     };

@@ -21,7 +21,7 @@ fn largest(number: u64) -> v1::NewTask {
         group: text.clone(),
         unique_key: text.clone(),
         labels: vec![text; 8],
-        start_by_ms: u64::MAX / 2,
+        expires_ms: u64::MAX / 2,
         ..plain()
     }
 }
@@ -91,7 +91,7 @@ const SHAPES: [(&str, Shape); 18] = [
 /// Returns the allocated and the charged bytes of one row.
 fn measure(add: Shape) -> (u64, u64) {
     // The latest level stores most.
-    let mut world = latest_world();
+    let mut world = world();
     world.one(budgets(1 << 30, 1 << 30));
     let allocated = allocation_counter::measure(|| {
         (0..ROWS).for_each(|at| add(world.client("a"), at));

@@ -3,34 +3,49 @@
 use super::*;
 use crate::testing::records::delete;
 
-#[test]
-fn history_is_evicted_from_whoever_has_most() {
-    let mut world = world();
+/// Floods one queue with results, one every `interval_ms`. Returns whether an old result in another queue of its
+/// namespace is kept.
+pub fn flood_beside_old_tasks(mut world: World, interval_ms: u64) -> bool {
     let dead = world.client("quiet").run(failure_of(2_000, true));
     let done = world.client("quiet").run(result_of(2_000));
     let beside = world.client("busy").in_queue("small").run(result_of(2_000));
     world.pass(3_600_000);
     let flood: Vec<TaskId> = (0..100)
-        .map(|_| world.client("busy").run(result_of(60_000)))
+        .map(|_| {
+            world.pass(interval_ms);
+            world.client("busy").run(result_of(60_000))
+        })
         .collect();
 
     assert_eq!(world.client("quiet").get(&dead).unwrap().error.len(), 2_000);
-    assert!(
-        world.client("quiet").get(&done).is_some() && world.client("busy").get(&beside).is_some()
-    );
+    assert!(world.client("quiet").get(&done).is_some());
+    let is_kept = world.client("busy").get(&beside).is_some();
     let kept: Vec<bool> = flood
         .iter()
         .map(|id| world.client("busy").get(id).is_some())
         .collect();
     assert!(kept.is_sorted() && kept[99], "the oldest go first");
     let gone = kept.iter().filter(|kept| !**kept).count() as u64;
-    assert_eq!((world.evicted(Evicted::Tasks), gone), (84, 84));
+    let evicted = gone + u64::from(!is_kept);
+    assert_eq!((world.evicted(Evicted::Tasks), gone), (evicted, 84));
     assert_eq!(
         Vec::from_iter(world.state.evictions()),
-        [(Some(name("busy")), [84, 0, 0, 0])]
+        [(Some(name("busy")), [evicted, 0, 0, 0])]
     );
     assert!(world.state.total_bytes(Resource::Memory) <= BUDGET);
     world.check();
+    is_kept
+}
+
+#[test]
+fn history_is_evicted_from_whoever_has_most() {
+    assert!(flood_beside_old_tasks(world(), 10_000));
+}
+
+/// A caller that lost its response retries, and must find the result.
+#[test]
+fn a_namespace_loses_its_recent_tasks_last_in_all_its_queues() {
+    assert!(!flood_beside_old_tasks(world(), 0));
 }
 
 #[test]
@@ -94,9 +109,8 @@ fn tombstones_give_way_to_new_tasks() {
     world.check();
 }
 
-#[test]
-fn a_store_above_its_first_budget_loses_history_only_as_it_is_written() {
-    let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
+/// Fills a store with history, and then gives it budgets below its size.
+pub fn shrink_below_the_history(mut world: World) {
     for _ in 0..1_000 {
         world.client("a").run(result_of(3_000));
     }
@@ -116,6 +130,11 @@ fn a_store_above_its_first_budget_loses_history_only_as_it_is_written() {
     }
     assert!(world.state.total_bytes(Resource::Memory) <= BUDGET);
     world.check();
+}
+
+#[test]
+fn a_store_above_a_lowered_budget_loses_history_only_as_it_is_written() {
+    shrink_below_the_history(World::new());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::commands::GroupChange;
-use crate::model::{Level, Part};
+use crate::model::Part;
 use crate::query::{GroupQuery, GroupScan, GroupSelection};
 
 fn in_group(group: impl ToString) -> v1::NewTask {
@@ -28,10 +28,10 @@ fn pause(world: &mut World, group: &str) -> Result<(), Rejection> {
 
 #[test]
 fn an_idle_group_costs_no_memory() {
-    let mut world = latest_world();
-    let settings = v1::QueueRules {
-        group_starts_max: 2,
-        keep_ms: 60_000,
+    let mut world = world();
+    let settings = v1::QueueSettings {
+        group_rate_limit: 2,
+        retention_ms: 60_000,
         ..Default::default()
     };
     world.one(Command::ConfigureQueue(configure_of("q", settings)));
@@ -55,7 +55,7 @@ fn an_idle_group_costs_no_memory() {
 
 #[test]
 fn pauses_count_against_the_quota_until_they_end() {
-    let mut world = latest_world();
+    let mut world = world();
     world.one(quota("ns", 50_000));
     world.client("ns").create(in_group("busy")).unwrap();
     let idle_bytes = world.state.total_bytes(Resource::Memory);
@@ -70,36 +70,36 @@ fn pauses_count_against_the_quota_until_they_end() {
     assert_eq!(world.client("ns").claim(1).len(), 1);
 }
 
+pub fn largest_part_with_many_rate_windows(mut world: World) -> Part {
+    let settings = v1::QueueSettings {
+        group_rate_limit: 1,
+        group_rate_period_ms: 86_400_000,
+        ..Default::default()
+    };
+    world.apply(vec![
+        quota("ns", 50_000),
+        Command::ConfigureQueue(configure_of("q", settings)),
+    ]);
+    let mut client = world.client("ns");
+    let filled = (0..200).try_for_each(|group| {
+        client.create(in_group(group))?;
+        let lease = client.claim(1).remove(0);
+        client.settle(&lease, complete()).map(drop)
+    });
+    shortage(filled.unwrap_err()).largest.0
+}
+
 #[test]
 fn a_namespace_that_is_full_of_rate_windows_says_so() {
-    for (level, blamed) in [
-        (Feature::GroupRateLimits.level(), Part::Tasks),
-        (Level::LATEST, Part::GroupWindows),
-    ] {
-        let mut world = world();
-        let settings = v1::QueueRules {
-            group_starts_max: 1,
-            group_starts_per_ms: 86_400_000,
-            ..Default::default()
-        };
-        world.apply(vec![
-            Command::SetLevel(level),
-            quota("ns", 50_000),
-            Command::ConfigureQueue(configure_of("q", settings)),
-        ]);
-        let mut client = world.client("ns");
-        let filled = (0..200).try_for_each(|group| {
-            client.create(in_group(group))?;
-            let lease = client.claim(1).remove(0);
-            client.settle(&lease, complete()).map(drop)
-        });
-        assert_eq!(shortage(filled.unwrap_err()).largest.0, blamed);
-    }
+    assert_eq!(
+        largest_part_with_many_rate_windows(world()),
+        Part::GroupWindows
+    );
 }
 
 #[test]
 fn the_largest_of_many_groups_are_found_in_steps() {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     let tasks = (0..6_000)
         .chain([999, 999, 1])
         .zip(0..)

@@ -14,7 +14,7 @@ fn with_payload(id: &str) -> v1::NewTask {
 }
 
 fn complete_in(world: &mut World, queue: &str, id: &str) {
-    let settings = v1::QueueRules {
+    let settings = v1::QueueSettings {
         keep_payloads: true,
         ..Default::default()
     };
@@ -31,16 +31,12 @@ fn has_payload(world: &World, id: &str) -> bool {
         (task.state(), task.result.len()),
         (v1::TaskState::Completed, 1)
     );
-    world
-        .state
-        .tables()
-        .payload(world.get(id).unwrap().seq)
-        .is_some()
+    world.state.tables().payload(world.seq_of(id)).is_some()
 }
 
 #[test]
 fn kept_payloads_take_only_spare_storage_and_the_largest_queue_loses_them_first() {
-    let mut world = latest_world();
+    let mut world = world();
     complete_in(&mut world, "rare", "rare");
     for number in 0..100 {
         complete_in(&mut world, "busy", &format!("busy-{number}"));
@@ -52,7 +48,7 @@ fn kept_payloads_take_only_spare_storage_and_the_largest_queue_loses_them_first(
         [true, false, true]
     );
 
-    let mut without = latest_world();
+    let mut without = self::world();
     for world in [&mut world, &mut without] {
         world.client("other").fill(with_payload(""));
     }
@@ -66,10 +62,10 @@ fn kept_payloads_take_only_spare_storage_and_the_largest_queue_loses_them_first(
 
 #[test]
 fn a_kept_payload_ends_with_its_task_and_its_loss_changes_no_outcome() {
-    let mut world = latest_world();
+    let mut world = world();
     complete_in(&mut world, "q", "lost");
     complete_in(&mut world, "q", "kept");
-    world.one(Command::LosePayloads(vec![world.get("lost").unwrap().seq]));
+    world.one(Command::LosePayloads(vec![world.seq_of("lost")]));
     assert!(!has_payload(&world, "lost") && has_payload(&world, "kept"));
     world.act("kept", Action::Run).unwrap_err();
     world.pass(2 * 86_400_000);

@@ -1,34 +1,23 @@
 //! Tests budgets and quotas.
 
 mod charges;
-mod eviction;
+pub mod eviction;
 mod floods;
-mod groups;
+pub mod groups;
 mod kept_payloads;
 mod rejections;
 mod survey;
 mod workers;
-mod workflows;
+pub mod workflows;
 
 use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{Effect, Write, WriteResult};
-use crate::model::{Budget, ByResource, Creation, Evicted, Feature, Quotas, Resource, Shortage};
+use crate::model::{Creation, Evicted, Quotas, Resource, Shortage};
 use crate::testing::records::{put, write};
 
-const BUDGET: u64 = 1 << 20;
-
-fn budgets(memory: u64, storage: u64) -> Command {
-    let budget = |bytes| Budget {
-        bytes,
-        member_id: 1,
-    };
-    Command::SetBudgets(ByResource {
-        memory: budget(memory),
-        storage: budget(storage),
-    })
-}
+pub const BUDGET: u64 = 1 << 20;
 
 fn quota(pattern: &str, memory_bytes: u64) -> Command {
     let quota = v1::Quota {
@@ -40,22 +29,16 @@ fn quota(pattern: &str, memory_bytes: u64) -> Command {
 }
 
 fn world() -> World {
-    let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
+    let mut world = World::new();
     world.one(budgets(BUDGET, 8 * BUDGET));
     world
 }
 
-fn latest_world() -> World {
-    let mut world = world();
-    world.one(Command::SetLevel(crate::model::Level::LATEST));
-    world
-}
-
-fn plain() -> v1::NewTask {
+pub fn plain() -> v1::NewTask {
     v1::NewTask::default()
 }
 
-fn result_of(bytes: usize) -> SettleAction {
+pub fn result_of(bytes: usize) -> SettleAction {
     SettleAction::Complete {
         result: vec![7; bytes].into(),
     }
@@ -78,14 +61,14 @@ fn shortage(rejection: Rejection) -> Shortage {
 }
 
 /// Requests in one namespace and queue.
-struct Client<'a> {
+pub struct Client<'a> {
     world: &'a mut World,
     namespace: Name,
     queue: Name,
 }
 
 impl World {
-    fn client(&mut self, namespace: &str) -> Client<'_> {
+    pub fn client(&mut self, namespace: &str) -> Client<'_> {
         Client {
             world: self,
             namespace: name(namespace),
@@ -93,7 +76,7 @@ impl World {
         }
     }
 
-    fn evicted(&self, what: Evicted) -> u64 {
+    pub fn evicted(&self, what: Evicted) -> u64 {
         self.state.tables().capacity.unwrap().evicted[what as usize]
     }
 }
@@ -127,7 +110,7 @@ impl Client<'_> {
         }
     }
 
-    fn create(&mut self, task: v1::NewTask) -> Result<(), Rejection> {
+    pub fn create(&mut self, task: v1::NewTask) -> Result<(), Rejection> {
         self.create_all(vec![task])
     }
 
@@ -139,14 +122,14 @@ impl Client<'_> {
         )
     }
 
-    fn claim(&mut self, tasks_max: u32) -> Vec<Lease> {
+    fn claim(&mut self, max_tasks: u32) -> Vec<Lease> {
         let claim = Claim {
             namespace: self.namespace.clone(),
             lease_ms: 3_600_000,
             ..claim_of(
                 &[self.queue.as_str()],
                 &self.world.index.to_string(),
-                tasks_max,
+                max_tasks,
             )
         };
         let Outcome::Claimed(tasks) = self.world.one(Command::Claim(claim)) else {
@@ -181,7 +164,7 @@ impl Client<'_> {
     }
 
     /// Creates, claims and settles a task.
-    fn run(&mut self, action: SettleAction) -> TaskId {
+    pub fn run(&mut self, action: SettleAction) -> TaskId {
         self.create(plain()).unwrap();
         let lease = self.claim(1).remove(0);
         self.settle(&lease, action).unwrap();

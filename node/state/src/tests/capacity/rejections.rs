@@ -292,13 +292,10 @@ fn rejected_puts_leave_room_for_deletes() {
 
 #[test]
 fn one_namespace_cannot_take_all_queues() {
-    let mut world = World::at_level(
-        Feature::Budgets.level(),
-        Limits {
-            queues_max: 16,
-            ..Limits::default()
-        },
-    );
+    let mut world = World::with(Limits {
+        queues_max: 16,
+        ..Limits::default()
+    });
     world.one(budgets(BUDGET, BUDGET));
     let mut creates = (0..16).map(|at| {
         world
@@ -312,22 +309,4 @@ fn one_namespace_cannot_take_all_queues() {
     };
     assert_eq!(creates.find_map(Result::err), Some(share));
     world.client("b").create(plain()).unwrap();
-}
-
-#[test]
-fn budgets_lift_the_fixed_limits_also_after_a_reload() {
-    let limits = Limits {
-        task_rows_max: 2,
-        ..Limits::default()
-    };
-    let mut world = World::at_level(Feature::Budgets.level(), limits);
-    assert_eq!(
-        (0..5).position(|_| world.client("a").create(plain()).is_err()),
-        Some(2)
-    );
-    world.one(budgets(BUDGET, BUDGET));
-    world.client("a").create(plain()).unwrap();
-    world.state.limits = limits;
-    world.state = reload(&world.state);
-    world.client("a").create(plain()).unwrap();
 }

@@ -20,7 +20,7 @@ fn create(number: u64) -> Effect {
 fn workers_continue_while_producers_flood_a_full_namespace() {
     let floods: [fn(u64) -> Effect; 2] = [create, |_| add("count", 1)];
     for (flood, is_rejected) in floods.into_iter().zip([true, false]) {
-        let mut world = latest_world();
+        let mut world = world();
         world.one(quota("ns", 512 << 10));
         let mut client = world.client("ns");
         client
@@ -72,7 +72,7 @@ fn workers_continue_while_producers_flood_a_full_namespace() {
 
 #[test]
 fn a_task_that_cannot_get_a_lease_says_why() {
-    let mut world = latest_world();
+    let mut world = world();
     world
         .client("ns")
         .in_queue("other")
@@ -88,7 +88,7 @@ fn a_task_that_cannot_get_a_lease_says_why() {
 
 #[test]
 fn eviction_takes_recent_tasks_last_whichever_queue_is_largest() {
-    let mut world = latest_world();
+    let mut world = world();
     for queue in 0..20 {
         for _ in 0..4 {
             world
@@ -106,7 +106,7 @@ fn eviction_takes_recent_tasks_last_whichever_queue_is_largest() {
 
 #[test]
 fn a_request_larger_than_the_quota_is_not_told_to_retry() {
-    let mut world = latest_world();
+    let mut world = world();
     world.one(quota("ns", 64 << 10));
     let rejected = world
         .client("ns")

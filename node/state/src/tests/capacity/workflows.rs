@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::commands::{Target, TaskFilter};
-use crate::model::{CreateEffect, Level, TaskState};
+use crate::model::{CreateEffect, TaskState};
 use crate::query::{ListWorkflows, Selection};
 
 fn step(id: &str, parent: &str) -> v1::NewTask {
@@ -20,7 +20,7 @@ fn act_on_workflow(world: &mut World, step: &str, action: Action) -> Outcome {
 
 #[test]
 fn a_long_chain_stops_and_resumes_as_a_whole() {
-    let mut world = World::at_level(Feature::Workflows.level(), Limits::default());
+    let mut world = World::new();
     let parent = |number: u32| {
         number
             .checked_sub(1)
@@ -49,7 +49,7 @@ fn a_long_chain_stops_and_resumes_as_a_whole() {
 
 #[test]
 fn a_stopped_step_keeps_the_results_that_it_will_read() {
-    let mut world = latest_world();
+    let mut world = world();
     let steps = vec![
         step("ship", ""),
         step("pack", "ship"),
@@ -80,7 +80,7 @@ fn a_stopped_step_keeps_the_results_that_it_will_read() {
 
 #[test]
 fn a_step_is_never_skipped_for_its_unique_key() {
-    let mut world = latest_world();
+    let mut world = world();
     let keyed = |task| v1::NewTask {
         unique_key: "order-7".into(),
         ..task
@@ -101,7 +101,7 @@ fn a_step_is_never_skipped_for_its_unique_key() {
 
 #[test]
 fn a_fan_out_keeps_its_shared_step_and_results_through_evictions() {
-    let mut world = latest_world();
+    let mut world = world();
     let invoice = v1::NewTask {
         waits_with: "ship".into(),
         ..step("invoice", "notify")
@@ -150,34 +150,32 @@ fn chains(world: &mut World, count: u32) {
     }
 }
 
+/// Returns how many of five chains one entry cancels.
+pub fn bulk_cancel_of_chains(world: impl Fn(Limits) -> World) -> u64 {
+    let mut world = world(Limits {
+        tick_items_max: 15,
+        ..Limits::default()
+    });
+    chains(&mut world, 5);
+    let filter = TaskFilter::new(name("q"), Selection::of_states([TaskState::Available]));
+    let outcome = world.one(Command::Act(action_of(
+        Target::Filter(filter),
+        Action::Cancel,
+    )));
+    let progress = outcome.bulk_progress().unwrap();
+    assert_eq!(progress.next_after_seq > 0, progress.tasks < 5);
+    assert_eq!(world.message("1-0").state(), v1::TaskState::Cancelled);
+    progress.tasks
+}
+
 #[test]
 fn an_entry_ends_after_the_workflow_that_exhausts_its_budget() {
-    for (level, cancelled) in [(Feature::Workflows.level(), 5), (Level::LATEST, 2)] {
-        let mut world = World::at_level(
-            level,
-            Limits {
-                tick_items_max: 15,
-                ..Limits::default()
-            },
-        );
-        chains(&mut world, 5);
-        let filter = TaskFilter::new(name("q"), Selection::of_states([TaskState::Available]));
-        let outcome = world.one(Command::Act(action_of(
-            Target::Filter(filter),
-            Action::Cancel,
-        )));
-        let progress = outcome.bulk_progress().unwrap();
-        assert_eq!(
-            (progress.tasks, progress.next_after_seq > 0),
-            (cancelled, cancelled < 5)
-        );
-        assert_eq!(world.message("1-0").state(), v1::TaskState::Cancelled);
-    }
+    assert_eq!(bulk_cancel_of_chains(World::with), 2);
 }
 
 #[test]
 fn a_list_reaches_an_old_workflow_in_several_steps() {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     chains(&mut world, 600);
     world.act("0-9", Action::Cancel).unwrap();
     let mut list = ListWorkflows {
@@ -200,10 +198,10 @@ fn a_list_reaches_an_old_workflow_in_several_steps() {
 
 #[test]
 fn a_late_complete_with_a_kept_payload_releases_the_results_that_it_read() {
-    let mut world = latest_world();
-    let settings = v1::QueueRules {
+    let mut world = world();
+    let settings = v1::QueueSettings {
         keep_payloads: true,
-        crashes_max: 1,
+        max_lease_expirations: 1,
         ..Default::default()
     };
     world.one(Command::ConfigureQueue(configure_of("q", settings)));
@@ -227,7 +225,7 @@ fn a_late_complete_with_a_kept_payload_releases_the_results_that_it_read() {
 
 /// A workflow whose first step is a dead letter, and whose last step is a running cleanup step.
 fn cleaning_up() -> (World, Lease) {
-    let mut world = latest_world();
+    let mut world = world();
     let cleanup = v1::NewTask {
         id: "unlock".into(),
         cleanup: true,

@@ -10,7 +10,7 @@ pub fn encodings(golden: &mut Golden) {
         ..Default::default()
     });
     let namespaces = || Namespaces::parse(&["a", "b*"]).expect("patterns");
-    let limits = v1::QueueRules {
+    let limits = v1::QueueSettings {
         max_length: 1,
         max_bytes: 300,
         ..Default::default()

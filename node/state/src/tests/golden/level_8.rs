@@ -8,9 +8,9 @@ pub fn encodings(golden: &mut Golden) {
     let configure = Command::ConfigureQueue(ConfigureQueue {
         namespace: name("ns"),
         queue: name("q"),
-        change: SettingsChange::Settings(Encoded(v1::QueueRules {
-            group_starts_max: 300,
-            group_starts_per_ms: 60_000,
+        change: SettingsChange::Settings(Encoded(v1::QueueSettings {
+            group_rate_limit: 300,
+            group_rate_period_ms: 60_000,
             keep_payloads: true,
             ..Default::default()
         })),

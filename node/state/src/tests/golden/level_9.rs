@@ -65,10 +65,10 @@ fn steps(golden: &mut Golden, world: &mut World) {
 
 /// Leaves a group with limits and a timed pause.
 fn groups(golden: &mut Golden, world: &mut World) {
-    let limits = v1::GroupLimits {
-        running_max: 2,
-        starts_max: 300,
-        starts_per_ms: 60_000,
+    let limits = v1::GroupSettings {
+        max_concurrency: 2,
+        rate_limit: 300,
+        rate_period_ms: 60_000,
     };
     let group = |change| SettingsChange::Group("g".into(), change);
     for (what, change) in [

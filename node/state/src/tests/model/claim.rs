@@ -32,9 +32,9 @@ impl Model {
         if self.held(claim).is_empty() {
             let (mut bytes, mut count) = (0, 0);
             'queues: for queue in &claim.queues {
-                while count < claim.tasks_max as usize {
+                while count < claim.max_tasks as usize {
                     let is_too_much =
-                        |task: &&Task| count > 0 && bytes + task.bytes > claim.bytes_max;
+                        |task: &&Task| count > 0 && bytes + task.bytes > claim.max_bytes;
                     let actual = actual.get(count).map(|one| one.task.id.to_string());
                     let next = self.candidates(queue.as_str());
                     let chosen = next.iter().find(|task| Some(&task.id) == actual.as_ref());
@@ -79,8 +79,8 @@ impl Model {
         task.claim = (claim.claim_id.clone(), position);
         task.granted_ms = (self.level >= 5).then_some(lease_ms);
         let queue = self.queues.entry(task.queue.clone()).or_default();
-        if queue.settings.starts_max > 0 {
-            let period = queue.settings.starts_per_ms;
+        if queue.settings.rate_limit > 0 {
+            let period = queue.settings.rate_period_ms;
             queue.starts.retain(|at| at + period > self.delay);
             queue.starts.push(self.delay);
         }
@@ -114,9 +114,9 @@ impl Model {
         let recent = queue
             .starts
             .iter()
-            .filter(|at| *at + settings.starts_per_ms > self.delay);
+            .filter(|at| *at + settings.rate_period_ms > self.delay);
         let is_paused = queue.paused || self.takeover >= Takeover::Draining(0);
-        if is_paused || is_reached(recent.count() as u64, settings.starts_max) {
+        if is_paused || is_reached(recent.count() as u64, settings.rate_limit) {
             return Vec::new();
         }
         let next_of = |group| {
@@ -168,7 +168,7 @@ impl Model {
             (false, true) => 1,
             (false, false) => self.queue(&task.queue).group_concurrency(&task.group),
         };
-        !is_reached(self.count(runs), settings.running_max)
+        !is_reached(self.count(runs), settings.max_concurrency)
             && !is_reached(
                 self.count(|other| runs(other) && other.group == task.group),
                 group_max,

@@ -1,6 +1,6 @@
 //! The limits and pauses of groups in the model.
 
-use taskstore_proto::v1::QueueRules;
+use taskstore_proto::v1::QueueSettings;
 
 use super::Queue;
 use crate::commands::GroupChange;
@@ -15,16 +15,18 @@ impl Queue {
             GroupChange::Pause { duration_ms: 0 } => u64::MAX,
             GroupChange::Pause { duration_ms } => now + duration_ms,
             GroupChange::Resume => 0,
+            GroupChange::Update(_) => unreachable!("no history has {change:?}"),
         };
         self.group_pauses.insert(group.into(), until);
     }
 
-    pub(super) fn change_settings(&mut self, settings: QueueRules) {
-        let period = |it: &QueueRules| (it.group_starts_max > 0).then_some(it.group_starts_per_ms);
+    pub(super) fn change_settings(&mut self, settings: QueueSettings) {
+        let period =
+            |it: &QueueSettings| (it.group_rate_limit > 0).then_some(it.group_rate_period_ms);
         if let Some(before) = period(&self.settings).filter(|it| Some(*it) != period(&settings)) {
             let own = self.group_limits.values_mut();
-            let inheriting = own.filter(|it| it.starts_max > 0 && it.starts_per_ms == 0);
-            inheriting.for_each(|it| it.starts_per_ms = before);
+            let inheriting = own.filter(|it| it.rate_limit > 0 && it.rate_period_ms == 0);
+            inheriting.for_each(|it| it.rate_period_ms = before);
         }
         self.settings = settings;
     }
@@ -40,11 +42,11 @@ impl Queue {
     pub(super) fn group_rate(&self, group: &str) -> Option<(u32, u64)> {
         let own = self.group_limits.get(group).copied().unwrap_or_default();
         let shared = Some((
-            self.settings.group_starts_max,
-            self.settings.group_starts_per_ms,
+            self.settings.group_rate_limit,
+            self.settings.group_rate_period_ms,
         ))
         .filter(|it| it.0 > 0);
-        match (own.starts_max, own.starts_per_ms) {
+        match (own.rate_limit, own.rate_period_ms) {
             (0, _) => shared,
             (limit, 0) => Some((limit, shared.map_or(1_000, |it| it.1))),
             own => Some(own),
@@ -52,9 +54,9 @@ impl Queue {
     }
 
     pub(super) fn group_concurrency(&self, group: &str) -> u32 {
-        let own = self.group_limits.get(group).map(|it| it.running_max);
+        let own = self.group_limits.get(group).map(|it| it.max_concurrency);
         own.filter(|max| *max > 0)
-            .unwrap_or(self.settings.group_running_max)
+            .unwrap_or(self.settings.max_group_concurrency)
     }
 
     /// Whether the group is paused or at its rate limit.

@@ -16,7 +16,7 @@ mod workflows;
 
 use std::collections::BTreeMap;
 
-use taskstore_proto::v1::{GroupLimits, QueueRules};
+use taskstore_proto::v1::{GroupSettings, QueueSettings};
 
 use self::outcome::{Expected, Reason};
 use crate::commands::{
@@ -36,7 +36,7 @@ struct Task {
     bytes: u64,
     not_before: u64,
     lease_ms: u64,
-    attempts_max: u32,
+    max_attempts: u32,
     key: Option<String>,
     /// Empty for none.
     group: String,
@@ -58,9 +58,9 @@ struct Task {
     workflow: Option<u64>,
     /// A cleanup step, or part of a fan-out.
     is_marked: bool,
-    /// 0 for none, as is `start_by`.
+    /// 0 for none, as is `expires`.
     timeout_ms: u64,
-    start_by: u64,
+    expires: u64,
 
     state: TaskState,
     /// The lease deadline, due time or finish time, in the clock of the state.
@@ -87,7 +87,7 @@ struct Task {
     /// The lease time at which the current attempt times out.
     times_out: Option<u64>,
     failures: u32,
-    abandonments: u32,
+    lease_expirations: u32,
     /// The token, kind and resulting state of the last settle.
     settled: Option<(u64, u8, TaskState)>,
     /// The last five, with their times.
@@ -96,12 +96,12 @@ struct Task {
 
 #[derive(Debug, Clone, Default)]
 struct Queue {
-    settings: QueueRules,
+    settings: QueueSettings,
     paused: bool,
     /// The delay times of recent claims, for the rate limit.
     starts: Vec<u64>,
     group_starts: Vec<(String, u64)>,
-    group_limits: BTreeMap<String, GroupLimits>,
+    group_limits: BTreeMap<String, GroupSettings>,
     /// The delay time at which each group's pause ends.
     group_pauses: BTreeMap<String, u64>,
     /// When each group with unfinished tasks was created or last served: the command, and the position in its claim.
@@ -326,6 +326,11 @@ impl Model {
     fn act(&mut self, id: &str, action: Action) -> Result<TaskState, Reason> {
         let at = self.find(id).ok_or(Reason::NotFound)?;
         let mut task = self.tasks[at].clone();
+        let action = match action {
+            Action::RunUnexpired if self.is_expired(&task) => return Ok(task.state),
+            Action::RunUnexpired => Action::Run,
+            other => other,
+        };
         let is_redrive = action == Action::Run && task.is_dead();
         match (action, task.state) {
             (Action::Prune, _) if self.is_spared(&task) => {}
@@ -339,7 +344,9 @@ impl Model {
             (Action::Cancel, _) if task.is_stopped && task.has_payload => {
                 (task.is_stopped, task.until) = (false, self.wall)
             }
-            (Action::Cancel, Discarded) if task.has_payload && self.is_step(&task) => {
+            (Action::Cancel, Discarded)
+                if task.has_payload && (self.level >= 11 || self.is_step(&task)) =>
+            {
                 (task.state, task.until) = (Cancelled, self.wall)
             }
             (Action::Cancel, Discarded | Cancelled) | (Action::Run, Running | Available) => {}
@@ -348,16 +355,16 @@ impl Model {
                 return Err(Reason::WrongState);
             }
             (Action::Run, _) if !task.has_payload => return Err(Reason::PayloadGone),
-            (Action::Run, _) => self.retry_after(&mut task, 0),
+            (Action::Run | Action::RunUnexpired, _) => self.retry_after(&mut task, 0),
         }
         if is_redrive {
-            (task.failures, task.abandonments, task.is_stopped) = (0, 0, false);
+            (task.failures, task.lease_expirations, task.is_stopped) = (0, 0, false);
             // The last lease can no longer settle the task.
             if task.token > 0 && task.settled.is_none_or(|last| last.0 != task.token) {
                 task.settled = Some((task.token, settle::RELEASE, Available));
             }
             if self.is_expired(&task) {
-                task.start_by = 0;
+                task.expires = 0;
             }
             if self.children(&task) > 0 {
                 task.state = Pending;
@@ -381,12 +388,13 @@ impl Model {
             }
             SettingsChange::Settings(new) => queue.change_settings(new.0),
             SettingsChange::Group(group, change) => queue.change_group(group, change, self.delay),
+            SettingsChange::Update(_) => unreachable!("no history has {set:?}"),
             SettingsChange::ResetGroups => {
                 (queue.group_limits, queue.group_pauses) = Default::default()
             }
         }
         queue.reset_changed_windows(&before);
-        if queue.settings.starts_max == 0 {
+        if queue.settings.rate_limit == 0 {
             queue.starts.clear();
         }
         Ok(())

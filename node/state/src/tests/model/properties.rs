@@ -12,7 +12,9 @@ use crate::commands::{Action, Command, Entry, Target};
 use crate::model::{Level, Limits, LogPosition, TaskState};
 use crate::testing::random::Topic::{self, *};
 use crate::testing::random::{Choices, Generator, QUEUES, Topics};
-use crate::testing::{World, action_of, configure_of, create_of, creation, id, name, reload};
+use crate::testing::{
+    World, action_of, budgets, configure_of, create_of, creation, id, name, reload,
+};
 use crate::tests::history::{Checked, History, check};
 
 /// What the model knows at every feature level.
@@ -90,14 +92,13 @@ fn a_parent_that_a_replacement_would_stop_makes_no_room_in_a_full_queue() {
         creation(id, fields)
     };
     let create = |tasks| vec![Command::CreateTasks(create_of(QUEUES[0], tasks))];
-    let full = v1::QueueRules {
+    let full = v1::QueueSettings {
         max_bytes: 2,
         ..Default::default()
     };
-    let mut pair = Pair::new(24);
+    let mut pair = Pair::new();
     let configure = Command::ConfigureQueue(configure_of(QUEUES[0], full));
-    pair.apply(vec![Command::SetLevel(Level::LATEST), configure])
-        .unwrap();
+    pair.apply(vec![configure]).unwrap();
     pair.apply(create(vec![task("p", ""), task("c", "p")]))
         .unwrap();
     pair.apply(create(vec![task("c2", "")])).unwrap();
@@ -112,7 +113,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
             needs_success: id != "charge",
             waits_with: if id == "bill" { "ship" } else { "" }.into(),
             // It expires at once.
-            start_by_ms: (id == "charge").into(),
+            expires_ms: (id == "charge").into(),
             ..Default::default()
         };
         creation(id, fields)
@@ -124,8 +125,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
         step("charge", "ship"),
     ];
     let act = |target, action| vec![Command::Act(action_of(target, action))];
-    let mut pair = Pair::new(40);
-    pair.apply(vec![Command::SetLevel(Level::LATEST)]).unwrap();
+    let mut pair = Pair::new();
     pair.apply(vec![Command::CreateTasks(create_of(QUEUES[0], steps))])
         .unwrap();
     pair.apply(act(Target::Ids(vec![id("order")]), Action::Delete))
@@ -136,7 +136,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
     ] {
         pair.apply(act(Target::Workflow(id(branch)), Action::Cancel))
             .unwrap();
-        assert_eq!(pair.world.get("charge").unwrap().state, charge);
+        assert_eq!(pair.world.state_of("charge").unwrap(), charge);
     }
 }
 
@@ -156,9 +156,11 @@ fn a_drain_and_a_seal_match_the_model() {
 
 fn run(history: &History, start: &Choices, level: Level, topics: Topics) -> Checked {
     let generator = Generator { topics, home: "ns" };
-    let mut pair = Pair::new(start.one_of(&[18, 24, 40]));
+    let mut pair = match level == Level::LATEST && start.percent(60) {
+        true => Pair::new(),
+        false => Pair::without_budgets(level, start.one_of(&[18, 24, 40])),
+    };
     pair.is_verbose = history.is_verbose;
-    pair.apply(vec![Command::SetLevel(level)])?;
     pair.apply(generator.setup(start, &pair.world))?;
     let mut entries = history.entries();
     entries.try_for_each(|choices| pair.apply_random(generator, &choices))
@@ -176,7 +178,14 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    pub fn new(payloads_bytes_max: u64) -> Pair {
+    /// A new store, whose budgets no history reaches.
+    pub fn new() -> Pair {
+        let mut pair = Pair::without_budgets(Level::LATEST, u64::MAX);
+        pair.world.one(budgets(1 << 30, 1 << 30));
+        pair
+    }
+
+    fn without_budgets(level: Level, payloads_bytes_max: u64) -> Pair {
         let limits = Limits {
             finished_rows_max: 3,
             finished_age_ms_max: 40_000,
@@ -184,13 +193,16 @@ impl Pair {
             payloads_bytes_max,
             ..Limits::default()
         };
-        Pair {
-            world: World::with(limits),
+        let mut pair = Pair {
+            world: World::before_first_entry(limits),
             model: Model::new(limits),
             tokens: BTreeMap::new(),
             is_verbose: false,
             claimable: [0; QUEUES.len()],
-        }
+        };
+        pair.apply(vec![Command::SetLevel(level)])
+            .expect("an empty store matches");
+        pair
     }
 
     /// Sometimes restarts from a snapshot first.
@@ -273,28 +285,27 @@ fn compare_tasks(world: &World, model: &Model) -> Checked {
         let attempts = task.failures + u32::from(has_last);
         prop_assert_eq!(
             (
-                view.seq,
-                view.state,
-                view.token,
+                world.seq_of(&task.id),
+                view.state(),
+                view.lease_token,
                 view.attempts,
-                view.abandonments
+                view.lease_expirations
             ),
             (
                 task.seq,
-                task.state,
+                task.state.into(),
                 task.token,
                 attempts,
-                task.abandonments
+                task.lease_expirations
             )
         );
-        let message = world.message(&task.id);
-        prop_assert_eq!(u64::from(message.children), model.children(task));
+        prop_assert_eq!(u64::from(view.children), model.children(task));
         prop_assert_eq!(
-            (message.children_failed > 0, message.step),
+            (view.children_failed > 0, view.step),
             (model.has_failed_child(task), model.is_step(task))
         );
-        prop_assert_eq!(message.start_by_ms, task.start_by);
-        let errors = message
+        prop_assert_eq!(view.expires_ms, task.expires);
+        let errors = view
             .errors
             .into_iter()
             .map(|error| (error.failed_ms, error.message));
@@ -313,7 +324,7 @@ fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) 
         prop_assert_eq!(world.state.available(&namespace, &name(queue)), claimable);
         // A rate limit frees starts gradually. Claims wait beyond the first one only for claims in flight, whose
         // completion wakes them.
-        let is_gradual = before > 0 && model.queue(queue).settings.starts_max > 0;
+        let is_gradual = before > 0 && model.queue(queue).settings.rate_limit > 0;
         let is_woken = ready_queues.contains(&(namespace.clone(), name(queue)));
         prop_assert!(
             is_woken || is_gradual || claimable <= before,

@@ -92,7 +92,7 @@ impl Model {
                 self.record_error(task, error);
                 task.failures += 1;
                 let wait = retry_after_ms.unwrap_or(back_off_ms(task.failures, task.seq));
-                match *discard || task.failures >= task.attempts_max {
+                match *discard || task.failures >= task.max_attempts {
                     true => self.discard(task),
                     false => self.retry_after(task, wait),
                 }

@@ -9,7 +9,7 @@ use crate::State;
 use crate::commands::{Command, Drain, Outcome, ScheduleChange};
 use crate::format::Row;
 use crate::model::{
-    Level, LogPosition, Namespaces, QueueId, Split, TakeoverPhase, WriteOutcome, WriteRow,
+    LogPosition, Namespaces, QueueId, Split, TakeoverPhase, WriteOutcome, WriteRow,
 };
 use crate::testing::random::{Choices, Generator, Topic, Topics};
 use crate::testing::{World, name, reload};
@@ -25,9 +25,9 @@ const PATTERNS: [&str; 5] = ["ns", "n*", "eu-1", "eu-2", "eu-*"];
 fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
     check("each_side_of_a_split", 300, 60, |history| {
         let topics = featured(&history.start(), &[]);
-        let mut pair = Pair::new(1 << 20);
+        let mut pair = Pair::new();
         pair.is_verbose = history.is_verbose;
-        pair.apply(vec![Command::SetLevel(Level::LATEST), takeover::allow("u")])?;
+        pair.apply(vec![takeover::allow("u")])?;
         for choices in history.entries() {
             let before = pair.world.state.last_successor_record();
             apply(&mut pair, topics, &choices)?;
@@ -52,7 +52,8 @@ fn apply(pair: &mut Pair, topics: Topics, choices: &Choices) -> Checked {
             let is_row = |it: &Command| {
                 matches!(
                     it,
-                    Command::Write(_) | Command::Schedule(ScheduleChange::Set(_))
+                    Command::Write(_)
+                        | Command::Schedule(ScheduleChange::Set(_) | ScheduleChange::Redefine(_))
                 )
             };
             let mut commands = std::iter::repeat_with(|| draw(topics, "ns"));
@@ -139,7 +140,12 @@ fn promote(pair: &mut Pair) -> Checked {
     let store_wide = |row: &Row<'_>| {
         matches!(
             row,
-            Row::Write(_) | Row::Takeover(_) | Row::Ownership(_) | Row::Seal(_)
+            Row::Write(_)
+                | Row::NamespaceWrite(..)
+                | Row::Takeover(_)
+                | Row::Ownership(_)
+                | Row::Seal(_)
+                | Row::Capacity(_)
         )
     };
     let all = new.tables().rows().filter(|row| !store_wide(row));

@@ -50,18 +50,18 @@ impl Model {
             };
             return self.finish_attempt(task, &timeout);
         }
-        task.abandonments += 1;
+        task.lease_expirations += 1;
         let (most, wait) = match self.level {
             ..2 => (5, 0),
             2.. => (
-                match self.queue(&task.queue).settings.crashes_max {
-                    0 => task.attempts_max.max(5),
+                match self.queue(&task.queue).settings.max_lease_expirations {
+                    0 => task.max_attempts.max(5),
                     max => max,
                 },
-                back_off_ms(task.abandonments, task.seq),
+                back_off_ms(task.lease_expirations, task.seq),
             ),
         };
-        if task.abandonments >= most {
+        if task.lease_expirations >= most {
             self.record_error(task, &format!("abandoned: {most} leases ran out"));
             self.discard(task);
         } else {
@@ -73,13 +73,13 @@ impl Model {
     }
 
     pub(super) fn is_expired(&self, task: &Task) -> bool {
-        task.token == 0 && task.start_by != 0 && task.start_by < self.wall
+        task.token == 0 && task.expires != 0 && task.expires < self.wall
     }
 
     /// The order matters, because a step that expires stops the next one.
     pub(super) fn expire(&mut self) {
         let mut earliest_first = Vec::from_iter(0..self.tasks.len());
-        earliest_first.sort_by_key(|at| self.tasks[*at].start_by);
+        earliest_first.sort_by_key(|at| self.tasks[*at].expires);
         for at in earliest_first {
             if self.tasks[at].is_unfinished() && self.is_expired(&self.tasks[at]) {
                 let mut task = self.tasks[at].clone();

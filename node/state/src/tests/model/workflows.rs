@@ -120,8 +120,8 @@ impl Model {
         let mut task = self.tasks[at].clone();
         let (waits, has_failed) = (self.children(&task) > 0, self.has_failed_child(&task));
         let must_stop = task.needs_success && !waits && has_failed;
-        let is_untried =
-            matches!(task.state, Available | Scheduled) && task.failures + task.abandonments == 0;
+        let is_untried = matches!(task.state, Available | Scheduled)
+            && task.failures + task.lease_expirations == 0;
         if task.is_passing() {
             task.passes_on = (waits || has_failed) && self.by_seq(task.parent).is_some();
         } else if must_stop && task.is_unfinished() && task.state != Running {
@@ -198,7 +198,8 @@ impl Model {
             .iter()
             .filter(|task| self.last_step(task) == last);
         let mut steps = Vec::from_iter(steps.map(|task| task.id.clone()));
-        if action == Action::Run {
+        let is_retry = matches!(action, Action::Run | Action::RunUnexpired);
+        if is_retry {
             steps.reverse();
         }
         for id in steps {
@@ -209,7 +210,7 @@ impl Model {
                 (task.state, task.until) = (Cancelled, self.wall);
                 self.put(task);
             }
-            if action != Action::Run || self.find(&id).is_some_and(|at| self.tasks[at].is_dead()) {
+            if !is_retry || self.find(&id).is_some_and(|at| self.tasks[at].is_dead()) {
                 let _ = self.act(&id, action);
             }
         }

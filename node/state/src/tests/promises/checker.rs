@@ -255,7 +255,7 @@ impl Checker {
             let step = &mut self.steps.0[at];
             match act.action {
                 Action::Cancel => step.is_cancelled |= is_acknowledged,
-                Action::Run => {
+                Action::Run | Action::RunUnexpired => {
                     // A filter names the state, so a redrive of dead letters does not undo a cancel.
                     let is_redrive = matches!(&act.target, Target::Filter(it)
                         if !it.selection.states.contains(&TaskState::Cancelled));

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::commands::SettingsChange;
+use crate::commands::{Effect, GroupChange, ScheduleChange, SettingsChange};
 use crate::format::{Row, Tables};
-use crate::model::{Caller, Evicted, Feature, Pause, Phase, TaskRow, failure};
+use crate::model::{Caller, Evicted, Pause, Phase, TaskRow, failure};
 
 const LEVEL_7: &[&str] = &[
     "memory limited by store",
@@ -91,6 +91,16 @@ const LEVEL_10: &[&str] = &[
     "pinned group period",
 ];
 
+const LEVEL_11: &[&str] = &[
+    "update of a queue",
+    "update of a group",
+    "pause of a schedule",
+    "resume of a schedule",
+    "skipped expired task",
+    "bulk cancel of dead letters",
+    "isolated suspect",
+];
+
 /// Also prints how often each event occurs.
 pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
     let events = match level.0 {
@@ -99,7 +109,8 @@ pub fn missing(log: &[Recorded], level: Level) -> Vec<&'static str> {
         8 => LEVEL_8,
         9 => LEVEL_9,
         10 => LEVEL_10,
-        11.. => panic!("list the events of level {level}"),
+        11 => LEVEL_11,
+        12.. => panic!("list the events of level {level}"),
     };
     let mut state = State::with_limits(limits());
     let mut seen = Seen::default();
@@ -158,6 +169,8 @@ impl Seen {
                 "spared by a purge",
             );
             self.add_if(progress.needed > 0, "erased needed step");
+            let has_skipped = act.action == Action::RunUnexpired && progress.spared > 0;
+            self.add_if(has_skipped, "skipped expired task");
             let of_dead_letters = matches!(&act.target, Target::Filter(it) if it.selection.states == [TaskState::Discarded]);
             self.add_if(
                 of_dead_letters && act.action == Action::Cancel && progress.tasks > 0,
@@ -186,10 +199,9 @@ impl Seen {
                 self.add_if(is_full, "no space for a lease");
             }
             (Command::Write(write), Outcome::Written(Ok(_))) => {
-                self.add_if(
-                    write.level() == Feature::LargeRecords.level(),
-                    "large record",
-                );
+                let is_large =
+                    |it: &Effect| matches!(it, Effect::Put(put) if put.value.len() > 256 << 10);
+                self.add_if(write.effects.iter().any(is_large), "large record");
             }
             (Command::Settle(settles), Outcome::Settled(results)) => {
                 let Settle { lease, action } = &settles[0];
@@ -202,8 +214,17 @@ impl Seen {
                 );
                 self.rejections(results);
             }
-            (Command::ConfigureQueue(set), _) => {
-                self.add_if(set.change == SettingsChange::ResetGroups, "reset of groups")
+            (Command::ConfigureQueue(set), _) => match set.change {
+                SettingsChange::ResetGroups => self.add("reset of groups"),
+                SettingsChange::Update(_) => self.add("update of a queue"),
+                SettingsChange::Group(_, GroupChange::Update(_)) => self.add("update of a group"),
+                _ => {}
+            },
+            (Command::Schedule(ScheduleChange::Pause { .. }), Outcome::Schedule(Ok(_))) => {
+                self.add("pause of a schedule")
+            }
+            (Command::Schedule(ScheduleChange::Resume { .. }), Outcome::Schedule(Ok(_))) => {
+                self.add("resume of a schedule")
             }
             (_, Outcome::Pruned(_)) => self.add("spared result"),
             (_, Outcome::ActRejected(_)) => self.add("no space for a bulk retry"),
@@ -253,6 +274,8 @@ impl Seen {
             }
             _ => {}
         }
+        let is_isolated = matches!(new.history().phase, Phase::Isolated { .. });
+        self.add_if(is_isolated, "isolated suspect");
         let unhandled = new.history().unhandled();
         if states.0 != states.1 && unhandled.waited_s > 0 {
             self.add_if(unhandled.has_started, "unhandled task that had started");
@@ -325,14 +348,14 @@ impl Seen {
                 matches!(row.pause, Pause::Until(at) if at <= state.now().delay_time_ms);
             self.add_if(has_ended, "end of a timed pause");
             let after = state.group_row(row.queue, &row.group).limits.0;
-            let is_same_limit = after.starts_max > 0 && after.starts_max == row.limits.0.starts_max;
-            let is_pinned = row.limits.0.starts_per_ms == 0 && after.starts_per_ms == 40_000;
+            let is_same_limit = after.rate_limit > 0 && after.rate_limit == row.limits.0.rate_limit;
+            let is_pinned = row.limits.0.rate_period_ms == 0 && after.rate_period_ms == 40_000;
             self.add_if(is_same_limit && is_pinned, "pinned group period");
             let has_window = before
                 .group_windows
                 .contains_key(&(row.queue, row.group.clone()));
             self.add_if(
-                has_window && row.limits.0.starts_max > 0,
+                has_window && row.limits.0.rate_limit > 0,
                 "start under a group's own limits",
             );
         }
@@ -366,8 +389,8 @@ impl Seen {
             // Leaves out the tasks that a worker has claimed or settled.
             let is_same_attempt = |old: &TaskRow| {
                 let (old, new) = (old.history(), new.history());
-                (old.token, &old.last_settle, old.abandonments)
-                    == (new.token, &new.last_settle, new.abandonments)
+                (old.token, &old.last_settle, old.lease_expirations)
+                    == (new.token, &new.last_settle, new.lease_expirations)
             };
             if let Some(old) = before.tasks.get(new.seq).filter(|it| is_same_attempt(it)) {
                 let states = (old.state(), new.state());

@@ -114,7 +114,7 @@ const ENTRIES: u32 = 6_000;
 
 /// Applies random entries, starting at the level below. The topics change often, so that one log has them all.
 fn play(seed: u64, check: fn(&World)) -> Vec<Recorded> {
-    let (mut world, choices) = (World::with(limits()), Choices::of_seed(seed));
+    let (mut world, choices) = (World::before_first_entry(limits()), Choices::of_seed(seed));
     let mut topics = Topics::default();
     let log = (0..ENTRIES).map(|round| {
         if round % 60 == 0 {

@@ -106,9 +106,9 @@ fn start_chains(now_ms: u64) -> Vec<Command> {
             },
         )
     });
-    let settings = v1::QueueRules {
-        crashes_max: 1,
-        group_starts_max: 1,
+    let settings = v1::QueueSettings {
+        max_lease_expirations: 1,
+        group_rate_limit: 1,
         ..Default::default()
     };
     vec![
@@ -122,7 +122,7 @@ fn start_chains(now_ms: u64) -> Vec<Command> {
         create(
             "expiring",
             v1::NewTask {
-                start_by_ms: now_ms + 1,
+                expires_ms: now_ms + 1,
                 ..Default::default()
             },
         ),

@@ -46,7 +46,7 @@ impl World {
 
 #[test]
 fn records_are_listed_by_key_in_pages_and_from_both_ends() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let keys = ["!", "a", "a/1", "a/2", "a/ö", "a0", "b", "🚀"];
     let puts = keys.iter().map(|text| put(text, text));
     world.done(puts.collect());
@@ -81,7 +81,7 @@ fn records_are_listed_by_key_in_pages_and_from_both_ends() {
 
 #[test]
 fn each_changed_key_is_reported_once_with_its_newest_value() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "1"), put("b", "1"), put("c", "1")]);
     let listed = world.state.revision();
     world.done(vec![put("a", "2")]);
@@ -106,7 +106,7 @@ fn each_changed_key_is_reported_once_with_its_newest_value() {
 
 #[test]
 fn pages_of_changes_end_inside_a_revision_and_miss_nothing() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let keys = |from: u32| (from..from + 7).map(|n| put(&format!("k{n}"), ""));
     world.done(keys(10).collect());
     world.done(keys(20).collect());
@@ -130,7 +130,7 @@ fn pages_of_changes_end_inside_a_revision_and_miss_nothing() {
 
 #[test]
 fn a_watcher_that_missed_a_dropped_tombstone_must_relist() {
-    let mut world = World::of_records_with(Limits {
+    let mut world = World::with(Limits {
         tombstones_max: 2,
         ..Limits::default()
     });

@@ -55,14 +55,17 @@ fn encodings_match_the_golden_file() {
         ("acquire", acquire("user:42", "me", true)),
         (
             "create",
-            create_effect(
-                "q",
-                NewTask {
-                    payload_hash: [7; 16],
-                    ..task("t1")
-                },
-                TaskOptions::default(),
-            ),
+            Effect::Create(CreateEffect {
+                queue: name("q"),
+                new: (
+                    NewTask {
+                        payload_hash: [7; 16],
+                        ..task("t1")
+                    },
+                    TaskOptions::default(),
+                )
+                    .into(),
+            }),
         ),
         ("settle", settle_effect("t1", token, complete())),
         ("release", Effect::Release(Release { key: key(), token })),

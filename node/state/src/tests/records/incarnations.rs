@@ -5,12 +5,13 @@ use crate::query::Compacted;
 
 #[test]
 fn records_stay_and_leases_end() {
-    let mut world = World::of_records();
-    let kept = world.done(vec![put("a", "1")]);
+    let mut world = World::new();
+    let kept = world.done(vec![put("a", "1"), put("lock", "1")]);
     let token = world.done(vec![
         put("b", "1"),
         acquire("lock", "me", false),
         acquire("member", "me", true),
+        acquire("no-value", "me", false),
     ]);
     let adds = write("r", vec![], vec![add("n", 1)]);
     let response = world.send(&adds);
@@ -20,6 +21,7 @@ fn records_stay_and_leases_end() {
     world.check();
     assert_eq!(world.record("a").map(|record| record.revision), Some(kept));
     assert_eq!(world.record("member"), None);
+    assert_eq!(world.record("no-value"), None);
     let lock = world.record("lock").expect("kept");
     assert_eq!((&*lock.holder, lock.revision), ("", world.state.revision()));
     assert!(world.state.revision() > before);
@@ -33,7 +35,7 @@ fn records_stay_and_leases_end() {
 /// A restore may have undone changes that a watcher saw, so it cannot resume.
 #[test]
 fn watchers_must_relist() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let first = world.done(vec![put("a", "1"), put("b", "1")]);
     world.done(vec![delete("b")]);
     let before = world.state.revision();
@@ -51,13 +53,4 @@ fn watchers_must_relist() {
     let elsewhere = |after| world.state.changes(&name("new"), "", after, None, 9, 9);
     assert_eq!(elsewhere(before), Err(Compacted));
     assert!(elsewhere(0).is_ok());
-}
-
-#[test]
-fn a_store_without_records_gets_no_record_rows() {
-    let mut world = World::new();
-    world.create("q", vec![task("t")]);
-    world.rewrite();
-    assert_eq!(world.state.tables().records.rows().count(), 0);
-    world.check();
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_leased_record_changes_only_under_its_lease() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "1")]);
     let first = world.done(vec![acquire("a", "one", false)]);
     let record = world.record("a").expect("there");
@@ -35,12 +35,29 @@ fn a_leased_record_changes_only_under_its_lease() {
     world.check();
 }
 
+/// Adds 2 to a key that an ephemeral lease has created.
+pub fn value_of_a_lock_after_add(mut world: World) -> Option<String> {
+    let token = world.done(vec![acquire("a", "me", true)]);
+    let mine = vec![Condition::Lease(held("a", token))];
+    world.write(mine, vec![add("a", 2)]).ok()?;
+    world.value("a")
+}
+
+#[test]
+fn a_lock_without_a_value_counts_as_0() {
+    assert_eq!(
+        value_of_a_lock_after_add(World::new()).as_deref(),
+        Some("2")
+    );
+}
+
 #[test]
 fn a_lease_ends_with_or_without_its_record() {
-    for drop in [false, true] {
-        let mut world = World::of_records();
+    for ephemeral in [false, true] {
+        let mut world = World::new();
         for runs_out in [false, true] {
-            let token = world.done(vec![acquire("a", "me", drop)]);
+            world.done(vec![put("a", "1")]);
+            let token = world.done(vec![acquire("a", "me", ephemeral)]);
             world.touched();
             match runs_out {
                 true => world.pass(10_000),
@@ -52,7 +69,7 @@ fn a_lease_ends_with_or_without_its_record() {
             }
             assert_eq!(world.touched(), ["a"]);
             let left = world.record("a");
-            assert_eq!(left.is_none(), drop);
+            assert_eq!(left.is_none(), ephemeral);
             assert!(left.is_none_or(|left| left.holder.is_empty() && left.revision > token));
             let key = key("a");
             let token = Token(token);
@@ -68,7 +85,7 @@ fn a_lease_ends_with_or_without_its_record() {
 
 #[test]
 fn an_extended_lease_changes_no_revision_and_wakes_nobody() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let token = world.done(vec![acquire("a", "me", false)]);
     world.touched();
     let extend = |lease_ms| {
@@ -96,7 +113,7 @@ fn an_extended_lease_changes_no_revision_and_wakes_nobody() {
 
 #[test]
 fn one_entry_gives_a_lock_to_one_of_its_writes() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let writes = ["one", "two", "three"]
         .map(|holder| Command::Write(write(holder, vec![], vec![acquire("lock", holder, true)])));
     let outcomes = world.apply(writes.to_vec());
@@ -110,7 +127,7 @@ fn one_entry_gives_a_lock_to_one_of_its_writes() {
 /// A lock on a missing key leaves no record behind, and a missing value differs from an empty one.
 #[test]
 fn a_lock_alone_makes_no_record() {
-    let mut world = World::at_level(5, Limits::default());
+    let mut world = World::new();
     let token = world.done(vec![acquire("a", "me", false)]);
     let (key, token) = (key("a"), Token(token));
     assert!(

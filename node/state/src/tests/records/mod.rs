@@ -15,7 +15,7 @@ mod capacity;
 mod changes;
 mod encodings;
 mod incarnations;
-mod leases;
+pub mod leases;
 mod model;
 mod properties;
 mod time;
@@ -31,7 +31,7 @@ impl World {
     }
 }
 
-fn rejected_at(at: WritePart, rejection: Rejection) -> TransactionResult {
+pub fn rejected_at(at: WritePart, rejection: Rejection) -> TransactionResult {
     Err(WriteRejection {
         at: Some(at),
         rejection,

@@ -8,7 +8,8 @@ use crate::model::LogPosition;
 
 #[derive(Debug, Clone, Default)]
 pub struct Kept {
-    pub value: String,
+    /// `None` in a record that only holds a lock, which ends with its lease.
+    pub value: Option<String>,
     pub revision: u64,
     pub ends: u64,
     pub lease: Option<Lease>,
@@ -19,16 +20,19 @@ pub struct Lease {
     pub token: u64,
     pub until: u64,
     ms: u64,
-    drop: bool,
+    ephemeral: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
     pub records: BTreeMap<String, Kept>,
     pub removed: BTreeMap<String, u64>,
-    /// By id: the creation order, the lease token, and whether the task is done.
-    pub tasks: BTreeMap<String, (usize, Option<u64>, bool)>,
+    /// By id: the position in the queue, the lease token, and whether the task is done.
+    pub tasks: BTreeMap<String, (Position, Option<u64>, bool)>,
 }
+
+/// Since when a task is available, and its creation order.
+type Position = (u64, usize);
 
 /// Why a transaction is not applied: the blocking records, or an error.
 enum NotApplied {
@@ -55,7 +59,7 @@ impl Model {
         for (key, mut kept) in self.now.records.clone() {
             let ran_out = kept.lease.take_if(|lease| lease.until <= self.lease);
             let ends = kept.lease.is_none() && kept.ends != 0 && kept.ends <= self.wall;
-            if ends || ran_out.is_some_and(|lease| lease.drop) {
+            if ends || ran_out.is_some_and(|lease| lease.ephemeral || kept.value.is_none()) {
                 self.now.remove(key, self.revision);
             } else if ran_out.is_some() {
                 kept.revision = self.revision;
@@ -225,38 +229,44 @@ impl Model {
         }
         match effect {
             Effect::Put(Put { value, ttl_ms, .. }) => {
-                kept.value = String::from_utf8_lossy(value).into();
+                kept.value = Some(String::from_utf8_lossy(value).into());
                 kept.ends = end(*ttl_ms);
             }
             Effect::Add(Add {
                 by, max, ttl_ms, ..
             }) => {
-                let value = before.map_or("0", |kept| &kept.value);
+                let value = kept.value.as_deref().unwrap_or("0");
                 let value: i64 = value
                     .parse()
                     .map_err(|_| NotApplied::Rejected("NAN".into()))?;
                 if *by > 0 && max.is_some_and(|max| value + by > max) {
                     return Err(NotApplied::Blocked(vec![key]));
                 }
-                kept.value = (value + by).to_string();
+                kept.value = Some((value + by).to_string());
                 kept.ends = before.map_or(end(*ttl_ms), |before| before.ends);
                 added.push(value + by);
             }
-            Effect::Acquire(Acquire { lease_ms, drop, .. }) => {
+            Effect::Acquire(Acquire {
+                lease_ms,
+                ephemeral,
+                ..
+            }) => {
                 let (token, until) = (self.revision, self.lease + lease_ms);
-                let (ms, drop) = (*lease_ms, *drop);
+                let (ms, ephemeral) = (*lease_ms, *ephemeral);
                 kept.lease = Some(Lease {
                     token,
                     until,
                     ms,
-                    drop,
+                    ephemeral,
                 });
             }
             Effect::Extend(ExtendLease { lease_ms, .. }) => {
                 let lease = kept.lease.as_mut().expect("held");
                 lease.until = self.lease + if *lease_ms == 0 { lease.ms } else { *lease_ms };
             }
-            Effect::Release(_) if kept.lease.take().is_some_and(|lease| !lease.drop) => {}
+            Effect::Release(_)
+                if kept.lease.take().is_some_and(|lease| !lease.ephemeral)
+                    && kept.value.is_some() => {}
             _ if before.is_some() => {
                 after.remove(key, self.revision);
                 return Ok(());
@@ -284,7 +294,7 @@ impl Model {
                 return Err(NotApplied::Rejected("DUPLICATE".into()));
             }
             _ => {
-                let order = after.tasks.len();
+                let order = (self.wall, after.tasks.len());
                 after.tasks.insert(id, (order, None, false));
                 return Ok(());
             }
@@ -294,7 +304,7 @@ impl Model {
         let task = after.tasks.get_mut(&id).expect("held");
         if let Some(action) = action {
             let is_done = matches!(action, SettleAction::Complete { .. });
-            (task.1, task.2) = (None, is_done);
+            *task = ((self.wall, task.0.1), None, is_done);
         }
         Ok(())
     }

@@ -5,8 +5,9 @@ use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 
 use super::model::Model;
 use super::*;
-use crate::model::LogPosition;
+use crate::model::{Level, LogPosition};
 
+/// In a store without budgets.
 const RECORDS_MAX: u64 = 4;
 const KEYS: [&str; 6] = ["a", "a/1", "b", "lock", "n", "z"];
 const TASKS: [&str; 4] = ["t0", "t1", "t2", "t3"];
@@ -53,7 +54,7 @@ fn command(world: &World, play: &Play, position: usize, last: &mut Write) -> Com
     let token = |at| record(at).map_or(0, |record| record.lease_token);
     let task = |at: usize| TASKS[at % TASKS.len()];
     let of_task = |at: usize, less: u64| {
-        let token = world.get(task(at)).map_or(0, |task| task.token);
+        let token = world.get(task(at)).map_or(0, |task| task.lease_token);
         (id(task(at)), Token(token.saturating_sub(less)))
     };
     let task_held = |at, less| {
@@ -83,7 +84,7 @@ fn command(world: &World, play: &Play, position: usize, last: &mut Write) -> Com
             key: key(KEYS[*at]),
             holder: "me".into(),
             lease_ms: 1_000,
-            drop: *kind == 5,
+            ephemeral: *kind == 5,
         }),
         7 => Effect::Release(Release {
             key: key(KEYS[*at]),
@@ -156,7 +157,7 @@ fn summary(outcome: &Outcome) -> String {
             format!("not done {found:?}")
         }
         Outcome::Written(Err(WriteRejection { at, rejection })) => match rejection {
-            Rejection::Full { .. } => "FULL".into(),
+            Rejection::AtLimit { .. } => "FULL".into(),
             Rejection::Duplicate { .. } => format!("DUPLICATE {at:?}"),
             Rejection::TaskNotFound { .. } => format!("NO TASK {at:?}"),
             Rejection::LeaseLost { .. } | Rejection::RecordLeaseLost { .. } => {
@@ -164,7 +165,7 @@ fn summary(outcome: &Outcome) -> String {
             }
             Rejection::NotANumber { .. } => format!("NAN {at:?}"),
             Rejection::RequestIdReused { .. } => format!("REUSED {at:?}"),
-            Rejection::Contradiction { .. } => format!("CONTRADICTION {at:?}"),
+            Rejection::ChangedTwice { .. } => format!("CONTRADICTION {at:?}"),
             other => format!("{other:?}"),
         },
         Outcome::Claimed(tasks) => {
@@ -175,14 +176,18 @@ fn summary(outcome: &Outcome) -> String {
     }
 }
 
-fn run(entries: Vec<Vec<Play>>) -> Result<(), TestCaseError> {
-    let mut world = World::of_records_with(Limits {
+fn run((has_budgets, entries): (bool, Vec<Vec<Play>>)) -> Result<(), TestCaseError> {
+    let limits = Limits {
         records_max: RECORDS_MAX,
         ..Limits::default()
-    });
+    };
+    let (mut world, records_max) = match has_budgets {
+        true => (World::new(), usize::MAX),
+        false => (World::at_level(Level::LATEST, limits), RECORDS_MAX as usize),
+    };
     let mut model = Model {
         revision: world.state.revision(),
-        records_max: RECORDS_MAX as usize,
+        records_max,
         ..Model::default()
     };
     let mut last = write("none", vec![], vec![delete("a")]);
@@ -239,7 +244,12 @@ fn compare(
                     shown.expires_ms,
                     (shown.lease_token, shown.lease_ms)
                 ),
-                (&*kept.value, kept.revision, kept.ends, lease)
+                (
+                    kept.value.as_deref().unwrap_or_default(),
+                    kept.revision,
+                    kept.ends,
+                    lease
+                )
             );
             changes.push((kept.revision, text, false));
             let given = (text.to_owned(), lease.0);
@@ -263,7 +273,7 @@ fn compare(
     prop_assert_eq!(reported.collect::<Vec<_>>(), changes);
     for (text, (_, token, is_done)) in &model.now.tasks {
         let task = world.get(text).expect("there");
-        let is_running = task.state == crate::model::TaskState::Running;
+        let is_running = world.state_of(text) == Some(crate::model::TaskState::Running);
         prop_assert_eq!(
             (is_running, task.finished_ms > 0),
             (token.is_some(), *is_done)
@@ -286,6 +296,6 @@ fn random_writes_agree_with_the_model() {
     };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let entries = prop::collection::vec(prop::collection::vec(play(), 1..5), 1..40);
-    let result = TestRunner::new_with_rng(config, rng).run(&entries, run);
+    let result = TestRunner::new_with_rng(config, rng).run(&(any::<bool>(), entries), run);
     result.unwrap_or_else(|failure| panic!("{failure}"));
 }

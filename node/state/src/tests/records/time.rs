@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn ttls_use_wall_time_and_restart_with_each_put() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let revision = world.done(vec![put_for("a", "1", 1_000)]);
     let window = Effect::Add(Add {
         key: key("n"),
@@ -41,7 +41,7 @@ fn ttls_use_wall_time_and_restart_with_each_put() {
 
 #[test]
 fn a_leased_record_does_not_expire() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put_for("a", "1", 1_000)]);
     let token = world.done(vec![acquire("a", "me", false)]);
     world.wall_time_ms += 5_000;
@@ -60,7 +60,7 @@ fn a_leased_record_does_not_expire() {
 #[test]
 fn an_expired_record_is_absent_before_it_is_removed() {
     const DUE: u64 = 10_001;
-    let mut world = World::of_records();
+    let mut world = World::new();
     for from in (0..DUE).step_by(500) {
         let keys = from..DUE.min(from + 500);
         let puts = keys.map(|n| match n % 2 {
@@ -97,7 +97,7 @@ fn an_expired_record_is_absent_before_it_is_removed() {
 
 #[test]
 fn an_idle_store_drops_its_recent_writes_in_one_entry() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "1")]);
     world.pass(1_000);
     world.done(vec![put("b", "1")]);

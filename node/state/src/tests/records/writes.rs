@@ -1,11 +1,11 @@
 //! Transactions are atomic and idempotent.
 
 use super::*;
-use crate::model::{Level, Links, TaskState, UniqueKey};
+use crate::model::{Changed, Links, TaskState, UniqueKey};
 
 #[test]
 fn a_write_puts_adds_and_deletes_together() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "1"), put("b", "2")]);
     let written = world
         .write(
@@ -26,7 +26,7 @@ fn a_write_puts_adds_and_deletes_together() {
 /// The second one expects the record as it was before the first.
 #[test]
 fn two_writes_of_one_key_in_one_entry_have_two_revisions() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let revision = world.done(vec![put("a", "0")]);
     let writes = ["1", "2"].map(|value| {
         let conditions = vec![is_at("a", revision)];
@@ -45,7 +45,7 @@ fn two_writes_of_one_key_in_one_entry_have_two_revisions() {
 
 #[test]
 fn a_blocked_write_reports_the_blocking_records_and_changes_nothing() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "1"), put("n", "5")]);
     let capped = Effect::Add(Add {
         key: key("n"),
@@ -73,7 +73,7 @@ fn a_blocked_write_reports_the_blocking_records_and_changes_nothing() {
 
 #[test]
 fn an_add_needs_a_number_that_fits() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("text", "five"), put("lines", " 5\n")]);
     world.done(vec![put("most", &i64::MAX.to_string())]);
     assert_eq!(
@@ -92,15 +92,14 @@ fn an_add_needs_a_number_that_fits() {
 
 #[test]
 fn no_two_effects_name_the_same_record_or_task() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let create = |queue: &str| create_effect(queue, task("t"), TaskOptions::default());
     let twice = [
-        (vec![put("a", "1"), add("a", 1)], "record a"),
-        (vec![create("q"), create("p")], "task t"),
+        (vec![put("a", "1"), add("a", 1)], Changed::Record(key("a"))),
+        (vec![create("q"), create("p")], Changed::Task(id("t"))),
     ];
     for (effects, what) in twice {
-        let rejection = format!("an effect before it names {what}, too");
-        let rejection = Rejection::Contradiction { message: rejection };
+        let rejection = Rejection::ChangedTwice { what };
         let rejected = world.write(vec![], effects);
         assert_eq!(rejected, rejected_at(WritePart::Effect(1), rejection));
     }
@@ -110,7 +109,7 @@ fn no_two_effects_name_the_same_record_or_task() {
 
 #[test]
 fn a_retried_write_is_idempotent() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let adds = write("r1", vec![], vec![add("n", 1), put("a", "1")]);
     let sums = write("r2", vec![], vec![add("a", 1), delete("gone")]);
     let taken = write("r3", vec![is_at("a", 0)], vec![put("a", "2")]);
@@ -172,7 +171,7 @@ fn a_retried_write_is_idempotent() {
 
 #[test]
 fn a_rejected_write_is_never_applied_later() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![put("a", "text")]);
     let rejected = write("r", vec![], vec![add("a", 1)]);
     let response = world.send(&rejected);
@@ -184,7 +183,7 @@ fn a_rejected_write_is_never_applied_later() {
 
 #[test]
 fn a_waiting_write_stores_only_its_final_outcome() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![acquire("lock", "one", true)]);
     let last_try = write("r", vec![], vec![acquire("lock", "two", true)]);
     let waiting = Write {
@@ -213,7 +212,7 @@ fn a_waiting_write_stores_only_its_final_outcome() {
 /// A record never returns to an earlier revision, so waiting is pointless.
 #[test]
 fn a_write_for_an_old_revision_does_not_wait() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let revision = world.done(vec![put("a", "1")]);
     world.done(vec![put("a", "2")]);
     let would = |world: &World, conditions| {
@@ -231,7 +230,7 @@ fn a_write_for_an_old_revision_does_not_wait() {
 
 #[test]
 fn records_and_tasks_change_together_or_not_at_all() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let create = |text: &str| create_effect("q", task(text), TaskOptions::default());
     world.done(vec![put("cursor", "1"), create("a"), create("b")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
@@ -266,26 +265,8 @@ fn records_and_tasks_change_together_or_not_at_all() {
 }
 
 #[test]
-fn a_write_is_rejected_below_its_feature_level() {
-    let mut world = World::new();
-    let hash = world.state.hash();
-    let rejected = world.write(vec![], vec![put("a", "1")]);
-    let rejection = Rejection::FeatureNotActive { level: Level(2) };
-    assert_eq!(
-        rejected,
-        Err(WriteRejection {
-            at: None,
-            rejection
-        })
-    );
-    assert_ne!(world.state.hash(), hash, "the entry counts");
-    assert_eq!(world.state.tables().records.rows().count(), 0);
-    assert_eq!(world.state.revision(), Token::new(1, world.index).0);
-}
-
-#[test]
 fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
-    let mut world = World::of_records();
+    let mut world = World::new();
     let create = |text: &str| {
         create_effect(
             "q",
@@ -294,19 +275,15 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
         )
     };
     let twice = world.write(vec![], vec![create("a"), create("b")]);
-    let rejection = "an effect before it names unique key nightly, too".into();
+    let what = Changed::UniqueKey("nightly".into());
     assert_eq!(
         twice,
-        rejected_at(
-            WritePart::Effect(1),
-            Rejection::Contradiction { message: rejection }
-        )
+        rejected_at(WritePart::Effect(1), Rejection::ChangedTwice { what })
     );
     world.done(vec![create("a")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    let second = world.write(vec![], vec![create("b")]);
-    let duplicate = Rejection::Duplicate { id: id("a") };
-    assert_eq!(second, rejected_at(WritePart::Effect(0), duplicate));
+    world.done(vec![create("b")]);
+    assert_eq!(world.get("b"), None, "the running task holds the key");
     let settle = settle_effect("a", token, complete());
     world.done(vec![create("b"), settle]);
     assert!(world.get("b").is_some());
@@ -315,11 +292,11 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
 
 /// The worker's lease has expired, and nobody else has claimed the task yet.
 fn late_worker() -> (World, Token) {
-    let mut world = World::of_records();
+    let mut world = World::new();
     world.done(vec![create_unique("late", false)]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     world.pass(30_000);
-    let state = world.get("late").map(|task| task.state);
+    let state = world.state_of("late");
     assert_eq!(state, Some(TaskState::Retryable));
     (world, token)
 }
@@ -378,9 +355,10 @@ fn a_write_does_not_replace_a_task_that_it_holds() {
             world.check();
         }
         let (mut world, _) = late_worker();
-        let rejected = world.write(vec![], vec![create_unique("next", true), of_lease]);
-        let duplicate = Rejection::Duplicate { id: id("late") };
-        assert_eq!(rejected, rejected_at(WritePart::Effect(0), duplicate));
+        world.done(vec![create_unique("next", true), of_lease]);
+        assert_eq!(world.message("late").finished_ms, 0);
+        assert_eq!(world.get("next"), None, "the held task counts as running");
+        world.check();
     }
 }
 
@@ -398,7 +376,7 @@ fn a_write_of_a_late_worker_waits_like_any_other() {
 /// The task that has the key does the work, so the record must not wait for it.
 #[test]
 fn a_write_succeeds_if_another_task_holds_the_unique_key() {
-    let mut world = World::at_level(5, Limits::default());
+    let mut world = World::new();
     let index = |text: &str| create_effect("q", task(text), Some(unique_key("index")).into());
     world.done(vec![put("page", "1"), index("t1")]);
     world.done(vec![put("page", "2"), index("t2")]);
@@ -413,10 +391,7 @@ fn a_write_succeeds_if_another_task_holds_the_unique_key() {
         group: "".into(),
         parent: Some(id("t3")),
     };
-    let child = Effect::CreateLinked(CreateEffect {
-        queue: name("q"),
-        new: (task("child"), (None, links).into()).into(),
-    });
+    let child = create_effect("q", task("child"), (None, links).into());
     let rejected = world.write(vec![], vec![index("t3"), child]);
     let missing = Rejection::TaskNotFound { id: id("t3") };
     assert_eq!(rejected, rejected_at(WritePart::Effect(1), missing));

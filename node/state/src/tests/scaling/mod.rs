@@ -78,8 +78,8 @@ fn retention_removes_500_branches_behind_10_000_parts_without_visiting_the_parts
     shapes::run_all(&mut world, "first", complete);
     shapes::run_all(&mut world, "branches", complete);
     shapes::run_all(&mut world, "last", complete);
-    let settings = taskstore_proto::v1::QueueRules {
-        keep_ms: 1_000,
+    let settings = taskstore_proto::v1::QueueSettings {
+        retention_ms: 1_000,
         ..Default::default()
     };
     world.one(Command::ConfigureQueue(configure_of("branches", settings)));

@@ -5,7 +5,7 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{GroupChange, ScheduleChange, SetSchedule};
-use crate::model::{Budget, ByResource, Level, Quotas};
+use crate::model::{Budget, ByResource, Quotas};
 use crate::testing::records::{acquire, put, put_for};
 
 pub const QUEUES: [&str; 4] = ["parts", "first", "branches", "last"];
@@ -52,7 +52,7 @@ pub fn budgets(bytes: u64) -> Command {
 }
 
 fn empty() -> World {
-    let mut world = World::at_level(Level::LATEST, Limits::default());
+    let mut world = World::new();
     world.one(budgets(1 << 30));
     world
 }
@@ -86,9 +86,9 @@ fn step(parent: &str) -> v1::NewTask {
     }
 }
 
-fn claim(world: &mut World, queue: &str, tasks_max: u32) -> usize {
+fn claim(world: &mut World, queue: &str, max_tasks: u32) -> usize {
     let claim_id = world.index.to_string();
-    world.claim(claim_of(&[queue], &claim_id, tasks_max)).len()
+    world.claim(claim_of(&[queue], &claim_id, max_tasks)).len()
 }
 
 fn claim_all(world: &mut World, queue: &str) {
@@ -194,16 +194,16 @@ fn chain(size: usize, cleanup: bool) -> World {
 /// Each group has a running task, a waiting one that expires, a rate limit window and a timed pause.
 fn groups(size: usize) -> World {
     let mut world = empty();
-    let settings = v1::QueueRules {
-        group_starts_max: 5,
-        group_starts_per_ms: 10_000,
+    let settings = v1::QueueSettings {
+        group_rate_limit: 5,
+        group_rate_period_ms: 10_000,
         ..Default::default()
     };
     world.one(Command::ConfigureQueue(configure_of("parts", settings)));
     let tasks = (0..2 * size).map(|at| {
         let fields = v1::NewTask {
             group: (at % size).to_string(),
-            start_by_ms: START_MS + 10_000,
+            expires_ms: START_MS + 10_000,
             ..Default::default()
         };
         (format!("part-{at}"), fields)

@@ -9,8 +9,8 @@ use crate::commands::{
     ReportProgress, ReserveMembers, ScheduleChange, SettleTask, TaskFilter, WithCaller,
 };
 use crate::model::{
-    Caller, CreateEffect, Creation, Encoded, Level, Namespaces, Quotas, Resource, Split, TaskRow,
-    TaskState,
+    Caller, CreateEffect, Creation, Encoded, Level, Namespaces, Quotas, Resource, SettingsUpdate,
+    Split, TaskRow, TaskState,
 };
 use crate::query::Selection;
 use crate::testing::records::{acquire, add, delete, is_at, put, write};
@@ -120,7 +120,7 @@ pub fn all(world: &World, size: usize) -> Vec<Workload> {
         Command::Create(_) => one("plain create", Command::Create(new_tasks(Default::default()).with(|new| new.task))),
         Command::CreateUnique(_) => one("unique create", Command::CreateUnique(new_tasks(unique.clone()))),
         Command::CreateLinked(_) => one("create of children", Command::CreateLinked(new_tasks(child.clone()))),
-        Command::CreateTasks(_) => one("create of expired children", Command::CreateTasks(new_tasks(v1::NewTask { start_by_ms: 1, ..child.clone() }))),
+        Command::CreateTasks(_) => one("create of expired children", Command::CreateTasks(new_tasks(v1::NewTask { expires_ms: 1, ..child.clone() }))),
         Command::Claim(_) => one("claim", Command::Claim(claim_of(&QUEUES, "new", size as u32))),
         Command::Settle(_) => each(QUEUES, |queue| settles(world, queue)),
         Command::Extend(_) => one("extend", Command::Extend(extend())),
@@ -189,6 +189,7 @@ fn actions(world: &World, queue: &str, size: usize) -> Vec<Workload> {
         Action::Delete => Action::Delete,
         Action::Prune => Action::Prune,
         Action::Purge => Action::Purge,
+        Action::RunUnexpired => Action::RunUnexpired,
     });
     each(targets, |(how, target)| {
         each(actions, |action| {
@@ -246,10 +247,10 @@ fn transactions(world: &World, size: usize, children: Vec<Creation>) -> Vec<Work
 }
 
 fn settings() -> Vec<Workload> {
-    let limits = v1::QueueRules {
-        group_running_max: 1,
-        group_starts_max: 1,
-        keep_tasks: 1,
+    let limits = v1::QueueSettings {
+        max_group_concurrency: 1,
+        group_rate_limit: 1,
+        retention_count: 1,
         ..Default::default()
     };
     let changes = for_each_variant!(SettingsChange {
@@ -257,6 +258,7 @@ fn settings() -> Vec<Workload> {
         SettingsChange::Paused(_) => SettingsChange::Paused(true),
         SettingsChange::Group(..) => SettingsChange::Group("0".into(), GroupChange::Resume),
         SettingsChange::ResetGroups => SettingsChange::ResetGroups,
+        SettingsChange::Update(_) => SettingsChange::Update(SettingsUpdate { reset: Vec::new(), set: Encoded(limits) }),
     });
     each(changes, |change| {
         let configure = ConfigureQueue {
@@ -271,13 +273,17 @@ fn settings() -> Vec<Workload> {
 fn schedule_changes(world: &World) -> Vec<Workload> {
     let rows = world.state.tables().schedules.values();
     let ticks = Vec::from_iter(rows.map(|row| schedules::tick(row, START_MS + 1_000)));
-    let delete = ScheduleChange::Delete {
-        namespace: name("ns"),
-        name: name("0"),
-    };
+    let (namespace, first) = (|| name("ns"), || name("0"));
+    let revision = world
+        .state
+        .schedule(&namespace(), &first())
+        .map_or(0, |row| row.revision);
     let changes = for_each_variant!(ScheduleChange {
         ScheduleChange::Set(_) => ("set", schedules::set("0", schedules::hourly(""), START_MS)),
-        ScheduleChange::Delete { .. } => ("delete", Command::Schedule(delete)),
+        ScheduleChange::Delete { .. } => ("delete", Command::Schedule(ScheduleChange::Delete { namespace: namespace(), name: first() })),
+        ScheduleChange::Redefine(_) => ("redefine", schedules::redefine("0", schedules::hourly(""), START_MS)),
+        ScheduleChange::Pause { .. } => ("pause", Command::Schedule(ScheduleChange::Pause { namespace: namespace(), name: first() })),
+        ScheduleChange::Resume { .. } => ("resume", Command::Schedule(ScheduleChange::Resume { namespace: namespace(), name: first(), revision, next_ms: START_MS })),
         ScheduleChange::Tick(_) => ("tick", Command::Schedule(ScheduleChange::Tick(ticks.clone()))),
         ScheduleChange::TickAll(_) => ("tick all", Command::Schedule(ScheduleChange::TickAll(ticks))),
     });

@@ -19,7 +19,7 @@ pub enum Volumes {
 
 #[derive(Clone, Copy, Debug)]
 pub enum Bucket<'a> {
-    /// The spec does not ask for a recovery.
+    /// The spec has no backups, or says to start empty.
     Ignored,
     Unsearched,
     Found(&'a [Predecessor]),
@@ -34,6 +34,8 @@ pub struct Facts<'a> {
     pub claims: &'a [String],
     pub volumes: Volumes,
     pub bucket: Bucket<'a>,
+    /// Whether the spec allows a recovery. Otherwise the user chooses.
+    pub may_recover: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +65,11 @@ pub fn decide(facts: Facts<'_>) -> Start {
         Bucket::Unsearched => return Start::Search,
         Bucket::Found(found) => found,
     };
+    // In a shared bucket, any store that has yet to write its first backup may have this name. Only a store that
+    // promises to recover waits for those.
+    let has_data = |it: &&Predecessor| it.problem.is_none() || it.last_index > 0;
+    let found = found.iter().filter(|it| facts.may_recover || has_data(it));
+    let found = &Vec::from_iter(found.cloned())[..];
     // A bootstrap writes its record before it initializes the volumes.
     let is_own_record = |it: &Predecessor| it.cluster_id == cluster_id && it.last_index == 0;
     match (volumes, found) {
@@ -98,6 +105,9 @@ pub fn decide(facts: Facts<'_>) -> Start {
             Start::Wait(Waiting::OwnPredecessor(claims))
         }
         (Volumes::Blank | Volumes::Unused { .. }, _) => Start::Discard,
+        (Volumes::New, _) if !facts.may_recover => {
+            Start::Wait(Waiting::PredecessorFound(found.to_vec()))
+        }
         (Volumes::New, [only]) => match only.problem {
             None => Start::Recover(only.cluster_id.clone()),
             Some(_) => Start::Wait(Waiting::UnusablePredecessor(only.clone())),
@@ -115,6 +125,15 @@ mod tests {
 
     /// Each store is an ID and its last index. At index 0 it has no backup.
     fn start(cluster_id: &str, volumes: Volumes, stores: &[(&str, u64)]) -> Result<Start, Reason> {
+        start_with(true, cluster_id, volumes, stores)
+    }
+
+    fn start_with(
+        may_recover: bool,
+        cluster_id: &str,
+        volumes: Volumes,
+        stores: &[(&str, u64)],
+    ) -> Result<Start, Reason> {
         let found = Vec::from_iter(stores.iter().map(|&(id, last_index)| Predecessor {
             cluster_id: id.into(),
             last_write: Time(Default::default()),
@@ -129,10 +148,21 @@ mod tests {
             claims: &[],
             volumes,
             bucket,
+            may_recover,
         }) {
             Start::Wait(waiting) => Err(waiting.reason()),
             start => Ok(start),
         }
+    }
+
+    #[test]
+    fn by_default_only_a_predecessor_with_data_stops_a_new_store() {
+        let start = |stores| start_with(false, "new", Volumes::New, stores);
+        assert_eq!(start(&[("other", 0)]), Ok(Start::Empty));
+        assert_eq!(
+            start(&[("other", 0), ("old", 9)]),
+            Err(Reason::PredecessorFound)
+        );
     }
 
     #[test]

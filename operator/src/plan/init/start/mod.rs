@@ -3,8 +3,8 @@
 
 mod decision;
 
-use crds::MemberId;
 use crds::job::{BootstrapStep, Job};
+use crds::{BackupPolicy, MemberId};
 
 pub use self::decision::Volumes;
 use self::decision::{Bucket, Facts, Start, decide};
@@ -48,6 +48,7 @@ pub fn plan(
         bucket: search.as_ref().map_or(Bucket::Ignored, |it| {
             it.found(draft).map_or(Bucket::Unsearched, Bucket::Found)
         }),
+        may_recover: policy.is_some_and(BackupPolicy::restores_when_recreated),
     };
     let start = decide(facts);
     if !matches!(start, Start::Wait(_) | Start::Search) {

@@ -1,9 +1,8 @@
 """The result backend. Results are records with a TTL."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from celery.backends.base import KeyValueStoreBackend
 from celery.exceptions import BackendStoreError
@@ -13,16 +12,12 @@ from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
 from taskstore import clock
 from taskstore.client.records import Put, Unchanged
+from taskstore.client.store import Store
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 
 from .chords import Chord
-from .runtime import expire, remove, store, values, wait_for_change
+from .runtime import expire, remove, store, values, wait_for_change, write_if
 from .url import SCHEME, StoreUrl
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from taskstore.client.store import Store
 
 WAIT_SECONDS = 1.0
 """Long-poll time. Between polls, Celery checks whether a parent task has failed."""
@@ -31,7 +26,7 @@ CHORD_SECONDS = 30 * 86_400
 CHUNK_BYTES = 256 << 10
 """A saved group spans records of this size, and a full chunk is always followed by another.
 
-Readers depend on the size, and it fits in a record at every feature level.
+Readers depend on the size, and it fits in a record.
 """
 
 
@@ -112,16 +107,13 @@ class Backend(KeyValueStoreBackend):
     def _put(self, key: str, value: bytes, seconds: float | None, *when: Unchanged) -> bool:
         """Set a value if the conditions hold, and return whether they did."""
         try:
-            written = self.client.write(Put(key, value, seconds or 0), when=when)
-        except (UnavailableError, OutcomeUnknownError):
+            # To Celery, `result_expires = 0` means never.
+            return bool(write_if(self.client, when, Put(key, value, seconds or None)))
+        except UnavailableError, OutcomeUnknownError:
             raise
         except StoreError as error:
             message = f"the store rejected the result: {error}"
             raise BackendStoreError(message) from error
-        if any(record.lease_token for record in written.found):
-            message = f"record {key} is leased by another client"
-            raise BackendStoreError(message)
-        return written.done
 
     def delete(self, key: str) -> None:
         """Delete a value. Celery ends a chord this way, and its results then get the normal expiry."""
@@ -135,10 +127,10 @@ class Backend(KeyValueStoreBackend):
             remove(self.client, f"{key}/")
 
     @property
-    def _chord_seconds(self) -> float:
+    def _chord_seconds(self) -> float | None:
         given = self.app.conf.get("result_chord_expires")
         seconds = CHORD_SECONDS if given is None else self.prepare_expires(given)
-        return max(seconds, self.expires) if seconds and self.expires else 0
+        return max(seconds, self.expires) if seconds and self.expires else None
 
     def _chord(self, key: str) -> Chord:
         return Chord(self.client, key, self._chord_seconds)

@@ -5,8 +5,6 @@ and every task would see a running event loop, in which Django rejects queries. 
 across OS threads, so the threads signal each other only through sockets.
 """
 
-from __future__ import annotations
-
 import _socket
 import _thread
 import asyncio
@@ -17,14 +15,10 @@ import sys
 import threading
 import weakref
 from collections import deque
+from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, TypeVar
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-T = TypeVar("T")
+from typing import Any
 
 log = logging.getLogger("taskstore")
 
@@ -49,7 +43,7 @@ class Wakeup:
         self._reader.settimeout(seconds)
         try:
             self._reader.recv(4_096)
-        except (TimeoutError, BlockingIOError):
+        except TimeoutError, BlockingIOError:
             return False
         return True
 
@@ -144,7 +138,9 @@ def _relay_logs(loop: asyncio.AbstractEventLoop) -> None:
     threading.Thread(target=emit, daemon=True).start()
 
 
-def run_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T:
+def run_on[T](
+    loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], seconds: float | None = None
+) -> T:
     """Run a coroutine on the loop and wait for it. After a `TimeoutError`, it keeps running."""
     ended: list[asyncio.Task[T]] = []
     wakeup = Wakeup()

@@ -4,17 +4,14 @@ The consumer of an expiring queue, such as a worker's mailbox, keeps renewing it
 the next publisher to the exchange deletes the binding and the queue's messages.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import time
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote
 
-if TYPE_CHECKING:
-    from taskstore.client.records import Record
-    from taskstore.client.store import Store
+from taskstore.client.records import Record
+from taskstore.client.store import Store
 
 PREFIX = "celery/bindings/"
 EXPIRY_SECONDS_MIN = 120.0
@@ -56,7 +53,7 @@ def prefix_of(exchange: str) -> str:
 
 def bindings(store: Store, exchange: str) -> list[Binding]:
     """Return all bindings of an exchange, including expired ones."""
-    found = map(Binding.read, store.records(prefix_of(exchange), limit=None))
+    found = map(Binding.read, store.records(prefix_of(exchange)))
     return [binding for binding in found if binding.exchange == exchange]
 
 

@@ -1,10 +1,9 @@
 """A Kombu channel: publishes messages as tasks, and receives them through a `Consumer`."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import nullcontext
-from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, NamedTuple
+from datetime import UTC, datetime
+from typing import Any, NamedTuple
 from uuid import UUID
 from weakref import WeakValueDictionary
 
@@ -13,7 +12,7 @@ from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.protocol.wire import JSON_TYPE, new_id
-from taskstore.task import Complete
+from taskstore.task import Complete, Task
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 from taskstore.worker.worker import default_name
 
@@ -22,13 +21,7 @@ from .bindings import Binding, bind, bindings, expiry
 from .consumer import TASKS_MAX, Consumer, delivery_tag_of
 from .revocations import mark_revoked, save_revokes
 from .runtime import ignore_permission_denied
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from taskstore.task import Task
-
-    from .transport import Transport
+lazy from .transport import Transport
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
 """The states that Celery counts as queued."""
@@ -297,10 +290,10 @@ class Channel(virtual.Channel):
             self._consumer.abandon(self._unsettled.__contains__)
 
 
-def _printable(text: object, bytes_max: int) -> str:
+def _printable(text: object, max_bytes: int) -> str:
     if not isinstance(text, str) or not text.isprintable():
         return ""
-    return text.encode()[:bytes_max].decode(errors="ignore")
+    return text.encode()[:max_bytes].decode(errors="ignore")
 
 
 def _task_id(celery_id: object) -> str:
@@ -317,4 +310,4 @@ def _not_before(eta: object) -> datetime | None:
         start = datetime.fromisoformat(eta.replace("Z", "+00:00"))
     except ValueError:  # The Celery worker reports the invalid ETA.
         return None
-    return start if start.tzinfo else start.replace(tzinfo=timezone.utc)
+    return start if start.tzinfo else start.replace(tzinfo=UTC)

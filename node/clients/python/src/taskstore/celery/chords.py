@@ -4,21 +4,15 @@ The task that sends a header can run twice, and so can each header task, so ever
 after the chord has ended.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from taskstore.client.records import Add, Delete, Put, Unchanged
+from taskstore.client.records import Add, Delete, Put, Unchanged, Written
+from taskstore.client.store import Store
 from taskstore.errors import LeaseLostError
 
-from .runtime import remove
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from taskstore.client.records import Written
-    from taskstore.client.store import Store
+from .runtime import remove, write_if
 
 
 class Chord(NamedTuple):
@@ -27,8 +21,8 @@ class Chord(NamedTuple):
     store: Store
     key: str
     """Key of the counter, and prefix of the markers."""
-    seconds: float
-    """TTL of the records of a chord that never ends. 0 means no expiry."""
+    seconds: float | None
+    """TTL of the records of a chord that never ends. None means no expiry."""
 
     @property
     def _ended_key(self) -> str:
@@ -39,11 +33,11 @@ class Chord(NamedTuple):
         """Start counting. A chord that is sent again after it ended starts over."""
         self.store.delete(self._ended_key)
 
-    def _once(self, marker: str, *effects: Put | Add) -> Written:
+    def _once(self, marker: str, *effects: Put | Add) -> Written | None:
         """Apply the effects, unless the marker exists or the chord has ended."""
         key = f"{self.key}/{marker}"
         when = [Unchanged(key, revision=0), Unchanged(self._ended_key, revision=0)]
-        return self.store.write(Put(key, b"", self.seconds), *effects, when=when)
+        return write_if(self.store, when, Put(key, b"", self.seconds), *effects)
 
     def set_size(self, size: int) -> None:
         """Subtract the number of header tasks. Celery knows it only when it sends the last one."""
@@ -52,7 +46,7 @@ class Chord(NamedTuple):
     def count(self, task_id: str, *result: Put) -> bool:
         """Count a header task once and keep its result. Return whether all have finished."""
         counted = self._once(f"parts/{task_id}", Add(self.key, ttl=self.seconds), *result)
-        if counted.done:
+        if counted:
             return counted.added[0] == 0
         counter = self.store.record(self.key)
         if counter and result:

@@ -3,33 +3,27 @@
 All state belongs to the background event loop. The public methods are safe to call from any thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
 from collections import deque
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from taskstore import clock
 from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Failure, Outcome, Release, Task
+from taskstore.v1 import CLAIM_QUEUES_MAX
 from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
 from .background import background_loop, run_on
 from .revocations import find_revoked
 from .runtime import background_store
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterable
-
-    from .url import StoreUrl
-
-T = TypeVar("T")
+from .url import StoreUrl
 
 log = logging.getLogger("taskstore")
 
@@ -37,8 +31,6 @@ WAIT_SECONDS = 20.0
 """Long-poll time of a claim."""
 SUBSCRIBE_SECONDS = 0.01
 """Delay before the first claim. Kombu subscribes to queues one by one, and each change restarts claiming."""
-SHARD_QUEUES_MAX = 16
-"""Older stores accept no more queues in a claim."""
 TASKS_MAX = 100
 """Batch size without a prefetch limit."""
 POLL_SECONDS = 0.25
@@ -54,7 +46,7 @@ class Claim(NamedTuple):
 
     id: str
     queues: list[str]
-    tasks_max: int
+    max_tasks: int
 
 
 @dataclass(eq=False)
@@ -97,7 +89,7 @@ class Consumer:
 
     # Called from other threads. These do nothing in a forked process, as the tasks belong to the parent.
 
-    def _run(self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
+    def _run[T](self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
         if self._process != os.getpid():
             work.close()
             return None
@@ -167,8 +159,8 @@ class Consumer:
             self._claiming = None
             await asyncio.gather(*map(self._release_last_claim, self._shards))
             await self._release([delivery_tag_of(task) for task in self._buffer.overdue(float("inf"))])
-        starts = range(0, len(queues), SHARD_QUEUES_MAX)
-        self._shards = [Shard(start, deque(queues[start : start + SHARD_QUEUES_MAX])) for start in starts]
+        starts = range(0, len(queues), CLAIM_QUEUES_MAX)
+        self._shards = [Shard(start, deque(queues[start : start + CLAIM_QUEUES_MAX])) for start in starts]
         if queues:
             self._claiming = asyncio.create_task(self._claim_all())
 
@@ -180,14 +172,14 @@ class Consumer:
         try:
             tasks = await asyncio.wait_for(self._claim(claim, wait=0), LAST_CLAIM_SECONDS)
             await self._store.settle([(task, Release()) for task in tasks])
-        except (StoreError, BatchError, asyncio.TimeoutError) as error:
+        except (TimeoutError, StoreError, BatchError) as error:
             log.warning("failed to release the tasks of a cancelled claim: %r", error)
 
     async def _claim(self, claim: Claim, wait: float) -> list[Task]:
         return await self._store.claim(
             claim.queues,
             claim_id=claim.id,
-            max_tasks=claim.tasks_max,
+            max_tasks=claim.max_tasks,
             wait=wait,
             lease=self._lease,
             worker=self._worker,
@@ -230,10 +222,10 @@ class Consumer:
             await asyncio.gather(*polls, return_exceptions=True)
 
     async def _claim_from(
-        self, shard: Shard, tasks_max: int, wait: float, *, may_prefetch: bool = True
+        self, shard: Shard, max_tasks: int, wait: float, *, may_prefetch: bool = True
     ) -> bool:
         """Claim and deliver tasks, and return whether there were any."""
-        claim = shard.open_claim = Claim(new_id(), list(shard.queues), tasks_max)
+        claim = shard.open_claim = Claim(new_id(), list(shard.queues), max_tasks)
         while True:
             sent = clock.monotonic()
             try:
@@ -250,7 +242,7 @@ class Consumer:
             shard.queues.rotate(-1 - shard.queues.index(tasks[-1].queue))
         for task in tasks:
             self._hold(task)
-        self._buffer.add(tasks, tasks_max, sent, self._lease)
+        self._buffer.add(tasks, max_tasks, sent, self._lease)
         if not may_prefetch:
             self._buffer.reset()
         self._deliver()

@@ -1,7 +1,5 @@
 """Kombu's JSON extensions for values in headers and properties, such as UUIDs and datetimes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kombu.utils.json import JSONEncoder, object_hook

@@ -4,23 +4,19 @@ Celery broadcasts a revoke to the running workers, which keep it only in memory.
 it as a record, and workers look up every task that they claim.
 """
 
-from __future__ import annotations
-
 import logging
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kombu.exceptions import ContentDisallowed, DecodeError
 from kombu.serialization import loads
 
 from taskstore.client.records import Put
+from taskstore.client.store import AsyncStore, Store
 from taskstore.errors import NotAllowedError
+from taskstore.task import Task
 
 from . import envelope
 from .runtime import EFFECTS_MAX, KEYS_MAX, ignore_permission_denied
-
-if TYPE_CHECKING:
-    from taskstore.client.store import AsyncStore, Store
-    from taskstore.task import Task
 
 log = logging.getLogger("taskstore")
 
@@ -33,7 +29,7 @@ def save_revokes(store: Store, command: dict[str, Any], seconds: float) -> None:
     """Store the task ids of a remote control command, if it revokes them on all workers."""
     try:
         body = loads(command["body"], command["content-type"], command["content-encoding"])
-    except (ContentDisallowed, DecodeError):
+    except ContentDisallowed, DecodeError:
         return
     if not isinstance(body, dict) or body.get("method") not in {"revoke", "terminate"}:
         return
@@ -72,7 +68,7 @@ def _celery_id(message: Any) -> object:
     """Return the task id of a message. In message protocol 1 it is not a header."""
     try:
         return envelope.decode(message["headers"].get("id") or message["properties"].get("correlation_id"))
-    except (TypeError, KeyError, AttributeError, ValueError):
+    except TypeError, KeyError, AttributeError, ValueError:
         return None
 
 

@@ -1,24 +1,17 @@
 """Shared clients and record helpers."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache
-from typing import TYPE_CHECKING, TypeVar
 
 from taskstore import clock
 from taskstore.client.batching import batches
-from taskstore.client.records import Delete, Position, Put, Record
+from taskstore.client.records import Delete, Effect, Position, Put, Record, Unchanged, Written
 from taskstore.client.store import AsyncStore, Store
-from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
+from taskstore.errors import ConflictError, OutcomeUnknownError, StoreError, UnavailableError
 from taskstore.transport.retry import Flow, Request, Retrier
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from .url import StoreUrl
-
-T = TypeVar("T")
+from .url import StoreUrl
 
 FAIL_FAST_SECONDS = 1.5
 """Covers the delays of Celery's default publish retry policy."""
@@ -44,7 +37,7 @@ class BrokerStore(Store):
 
     _outage: tuple[float, StoreError] | None = None
 
-    def run(self, flow: Flow[T]) -> T:
+    def run[T](self, flow: Flow[T]) -> T:
         """Run an operation, unless one has just failed."""
         if self._outage and clock.monotonic() < self._outage[0]:
             raise UnavailableError("UNREACHABLE", self._outage[1].detail)
@@ -102,6 +95,16 @@ def _read_values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
     return {record.key: record.value for record in map(Record.read, response["records"])}
 
 
+def write_if(store: Store, when: Sequence[Unchanged], *effects: Effect) -> Written | None:
+    """Apply the effects, or return None if a record has changed. A leased record is an error."""
+    try:
+        return store.write(*effects, when=when)
+    except ConflictError as error:
+        if error.reason == "LEASE_HELD":
+            raise
+        return None
+
+
 def wait_for_change(store: Store, after: Position, wait: float) -> Position:
     """Wait up to `wait` seconds for a record to change, and return the next position."""
     try:
@@ -114,7 +117,7 @@ def wait_for_change(store: Store, after: Position, wait: float) -> Position:
 
 def remove(store: Store, prefix: str) -> list[str]:
     """Delete all records under a prefix, and return their keys."""
-    keys = [record.key for record in store.records(prefix, limit=None)]
+    keys = [record.key for record in store.records(prefix)]
     for start in range(0, len(keys), EFFECTS_MAX):
         store.write(*map(Delete, keys[start : start + EFFECTS_MAX]))
     return keys

@@ -1,27 +1,23 @@
 """The Kombu transport, through which Celery uses a store as its broker."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import deque
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kombu.transport import virtual
 
 from taskstore import clock
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 from taskstore.protocol.wire import deadline_after
+from taskstore.task import Task
 
 from . import channel
 from .background import Wakeup, background_loop
 from .bindings import EXPIRY_SECONDS_MIN, Binding, expiry
 from .runtime import background_store, broker_store, ignore_permission_denied
 from .url import SCHEME, StoreUrl
-
-if TYPE_CHECKING:
-    from taskstore.task import Task
 
 CONNECT_SECONDS = 4.0
 """Default for Celery's connect timeout."""

@@ -1,18 +1,14 @@
 """Parses broker and result backend URLs."""
 
-from __future__ import annotations
-
 import logging
 import sys
+from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from taskstore.client.store import PRODUCER_DEADLINE_SECONDS
 from taskstore.transport.settings import SETTING_NAMES, Settings
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 log = logging.getLogger("taskstore")
 
@@ -80,9 +76,10 @@ class StoreUrl(NamedTuple):
         }
         prefix = "" if parts.scheme == SCHEME else f"{parts.scheme}://"
         endpoints = tuple(f"{prefix}{host}" for host in parts.netloc.split(",") if host)
-        if endpoints:
+        # Only a bare `taskstore://` leaves the endpoints to the environment.
+        if prefix or parts.netloc:
             given["endpoints"] = endpoints
-        if parts.path.strip("/"):
+        if parts.path:
             given["namespace"] = unquote(parts.path.strip("/"))
         Settings.find(**given)  # Validate now rather than on first use.
         return cls(tuple(sorted(given.items())), **durations)
@@ -101,7 +98,7 @@ def _is_worker_or_beat() -> bool:
 def _seconds(name: str, value: object) -> float:
     try:
         seconds = float(value)  # type: ignore[arg-type]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         seconds = 0.0
     if not seconds > 0:
         message = f"{name} must be a positive number of seconds, but is {value!r}"

@@ -1,56 +1,35 @@
 """Shared base of `Store` and `AsyncStore`: request helpers and the `Operation` descriptor."""
 
-from __future__ import annotations
-
 import functools
+from collections.abc import Callable, Coroutine, Mapping
 from types import MethodType
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, overload
 from urllib.parse import quote
 
-from taskstore.errors import StoreError, name_given_options
-from taskstore.protocol.tracing import may_be_trace_rejection, without_trace
 from taskstore.protocol.wire import Seconds, milliseconds
+from taskstore.transport.async_connection import AsyncConnections
+from taskstore.transport.coalescer import BatchKind
+from taskstore.transport.connection import Connections
 from taskstore.transport.retry import Flow, Request, Retrier
+from taskstore.transport.settings import Settings
 from taskstore.v1 import CLAIM_WAIT_MS_MAX, LIST_PAGE_SIZE_MAX
 
 from .revisions import SeenRevisions
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterable, Mapping
-
-    from taskstore.transport.async_connection import AsyncConnections
-    from taskstore.transport.coalescer import BatchKind
-    from taskstore.transport.connection import Connections
-    from taskstore.transport.settings import Settings
-
-    from .store import AsyncStore, Store
-
-P = ParamSpec("P")
-T = TypeVar("T")
+lazy from .store import AsyncStore, Store
 
 NAMESPACES_PATH = "/v1/namespaces"
 WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
 """The longest long poll. A longer wait takes several requests."""
 
 
-def naming_options(flow: Flow[T], given: Iterable[str]) -> Flow[T]:
-    """Run a flow whose errors call each option by its name in `given`."""
-    try:
-        return (yield from flow)
-    except StoreError as error:
-        name_given_options(error, given)
-        raise
-
-
-class Operation(Generic[P, T]):
+class Operation[**P, T]:
     """Turns a generator into a blocking method of `Store` and a coroutine method of `AsyncStore`."""
 
     def __init__(self, flow: Callable[Concatenate[Any, P], Flow[T]]) -> None:
         self._flow = flow
 
         def call(store: Any, *args: P.args, **kwargs: P.kwargs) -> Any:
-            steps = flow(store, *args, **kwargs)
-            return store.run(naming_options(steps, kwargs) if kwargs else steps)
+            return store.run(flow(store, *args, **kwargs))
 
         self._call = functools.update_wrapper(call, flow)
         functools.update_wrapper(self, flow)
@@ -97,19 +76,11 @@ class BaseClient:
         request = Request("POST", self._base + path, body, wait=milliseconds(wait) / 1_000, seconds=seconds)
         return self._coalesce(batch, request) if batch and not wait else self._retrier.send(request)
 
-    def _post_traced(
-        self, path: str, body: Mapping[str, object], *, wait: Seconds = 0, batch: BatchKind | None = None
-    ) -> Flow[Any]:
-        """Post new tasks. Tracing is implicit, so retry without it if the store is too old to accept it."""
-        try:
-            return (yield from self._post(path, body, wait=wait, batch=batch))
-        except StoreError as error:
-            if not may_be_trace_rejection(error) or (plain := without_trace(body)) == body:
-                raise
-        return (yield from self._post(path, plain, wait=wait))
-
     def _put(self, path: str, body: Mapping[str, object]) -> Flow[Any]:
         return self._retrier.send(Request("PUT", self._base + path, body))
+
+    def _patch(self, path: str, body: Mapping[str, object]) -> Flow[Any]:
+        return self._retrier.send(Request("PATCH", self._base + path, body))
 
     def _delete(self, path: str, query: Mapping[str, object] | None = None) -> Flow[Any]:
         return self._retrier.send(Request("DELETE", self._base + path, query=query))

@@ -1,16 +1,11 @@
 """Splits large batches into requests, keeping dependencies intact."""
 
-from __future__ import annotations
-
 from collections import defaultdict
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
+from taskstore.task import NewTask
 from taskstore.v1 import CREATE_BATCH_TASKS_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from taskstore.task import NewTask
 
 BYTES_MAX = 3 << 20
 

@@ -1,25 +1,16 @@
 """Operations on one group of a queue, such as a tenant."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, cast
+from datetime import datetime
+from typing import Any, TypedDict, Unpack, cast
 from urllib.parse import quote
 
-from taskstore.protocol.messages import GroupLimits as GroupLimits  # noqa: TC001
-from taskstore.protocol.names import to_standard_names
-from taskstore.protocol.wire import Seconds, milliseconds, moment, to_fields, to_options
+from taskstore.protocol.messages import GroupSettings as GroupSettings
+from taskstore.protocol.wire import Seconds, lifetime_ms, moment, to_fields, to_query, to_settings
+from taskstore.transport.retry import Flow
 
 from .base import BaseClient, Operation
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from datetime import datetime
-
-    from typing_extensions import Unpack
-
-    from taskstore.protocol.names import DEPRECATED, Deprecated
-    from taskstore.transport.retry import Flow
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,11 +18,8 @@ class Group:
     """A group with its own settings and task counts."""
 
     name: str
-    if TYPE_CHECKING:
-        limits: Deprecated[GroupLimits] = DEPRECATED
-        """Deprecated: use `settings`. This has their earlier names."""
-    else:
-        limits: GroupLimits
+    settings: GroupSettings
+    """The group's own settings, with durations in seconds. One that is not set is None."""
     paused: bool
     paused_until: datetime | None
     """When a timed pause ends."""
@@ -43,18 +31,14 @@ class Group:
     """Why its available tasks are not running, such as PAUSE or RATE."""
     waits_until: datetime | None
 
-    @property
-    def settings(self) -> GroupLimits:
-        """The group's own limits, with durations in seconds."""
-        return cast("GroupLimits", to_standard_names(self.limits))
-
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Group:
         """Parse a group response."""
         get = body.get
+        settings = dict.fromkeys(GroupSettings.__annotations__) | to_settings(get("settings") or {})
         return cls(
             name=body["group"],
-            limits=cast("GroupLimits", to_options(get("limits") or {})),
+            settings=cast("GroupSettings", settings),
             paused=get("paused", False),
             paused_until=moment(get("paused_until_ms", 0)),
             unfinished=get("unfinished", 0),
@@ -65,33 +49,36 @@ class Group:
         )
 
 
+class GroupFilter(TypedDict, total=False):
+    """The filter for a list of groups. An empty value is an error."""
+
+    group: str
+
+
 class GroupOperations(BaseClient):
-    """Operations on groups. They require feature level 9."""
+    """Operations on groups."""
 
     @Operation
     def groups(
-        self, queue: str, *, group: str = "", overridden: bool = False, limit: int | None = 100
+        self, queue: str, *, overridden: bool = False, limit: int | None = None, **only: Unpack[GroupFilter]
     ) -> Flow[list[Group]]:
-        """List a queue's largest groups, at most 1,000, or only `group`.
+        """List a queue's groups, the largest first, or only `group`. The store returns at most 1,000.
 
-        With `overridden`, list those that have their own limits or are paused, sorted by name.
+        With `overridden`, list all that have their own settings or are paused, sorted by name.
         """
-        query: dict[str, object] = {"overridden": str(overridden).lower()}
-        if group:
-            query["group"] = group
+        query = {"overridden": str(overridden).lower(), **to_query(only)}
         return [Group.read(one) for one in (yield from self._paginate(_path(queue), query, "groups", limit))]
 
     @Operation
-    def set_group(self, queue: str, group: str, **limits: Unpack[GroupLimits]) -> Flow[Group]:
-        """Replace a group's limits. For one that is not given, the queue's limit per group applies."""
-        body = {"group": group, "limits": to_fields(limits)}
-        return Group.read((yield from self._post(f"{_path(queue)}:set", body)))
+    def set_group(self, queue: str, group: str, **settings: Unpack[GroupSettings]) -> Flow[Group]:
+        """Update the given settings of a group and keep the others. None restores the queue's setting."""
+        body = {"group": group, "settings": to_fields(settings)}
+        return Group.read((yield from self._post(f"{_path(queue)}:update", body)))
 
     @Operation
     def pause_group(self, queue: str, group: str, duration: Seconds | None = None) -> Flow[Group]:
         """Stop delivering a group's tasks for `duration`, or until it is resumed."""
-        # The store would take a computed 0 to mean forever.
-        body = {"group": group, "duration_ms": 0 if duration is None else max(milliseconds(duration), 1)}
+        body = {"group": group, "duration_ms": lifetime_ms(duration)}
         return Group.read((yield from self._post(f"{_path(queue)}:pause", body)))
 
     @Operation

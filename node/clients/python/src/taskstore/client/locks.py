@@ -1,21 +1,16 @@
 """Distributed locks: a record lease that is renewed for the duration of a block."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from taskstore import clock
 from taskstore.errors import LeaseLostError, StoreError, TaskNotFoundError
+from taskstore.transport.retry import Flow
 
 from .records import Lease, RecordOperations
-
-if TYPE_CHECKING:
-    from taskstore.transport.retry import Flow
-
-    from .store import AsyncStore, Store
+lazy from .store import AsyncStore, Store
 
 log = logging.getLogger("taskstore")
 

@@ -1,16 +1,12 @@
 """The list of namespaces, with their use of the store's capacity."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from taskstore.transport.retry import Flow
 
 from .base import NAMESPACES_PATH, BaseClient, Operation
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from taskstore.transport.retry import Flow
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,8 +42,8 @@ class NamespaceOperations(BaseClient):
     """Operations across namespaces."""
 
     @Operation
-    def namespaces(self, *, limit: int | None = 100) -> Flow[list[ListedNamespace]]:
-        """List up to `limit` namespaces in which the caller may read something. Requires feature level 7."""
+    def namespaces(self, *, limit: int | None = None) -> Flow[list[ListedNamespace]]:
+        """List the namespaces in which the caller may read something, up to `limit`."""
         found = yield from self._paginate("", {}, "namespaces", limit, base=NAMESPACES_PATH)
         return [
             ListedNamespace(

@@ -1,17 +1,13 @@
 """Inserts a task into a transactional outbox, through the application's own database driver."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import re
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-from taskstore.errors import StoreError, name_given_options
 from taskstore.protocol.validation import check_task, invalid
-
-if TYPE_CHECKING:
-    from taskstore.task import NewTask
+from taskstore.protocol.wire import with_start_time
+from taskstore.task import NewTask
 
 TABLE = "taskstore_outbox"
 
@@ -25,11 +21,7 @@ class Transaction(Protocol):
 
 def insert(transaction: Transaction, table: str, queue: str, task: NewTask) -> Any:
     """Validate and insert a task. Return the driver's result, which an asyncio driver needs awaited."""
-    try:
-        check_task(queue, task.body, task.size)
-    except StoreError as error:
-        name_given_options(error, task.option_names)
-        raise
+    check_task(queue, task.body, task.size)
     for link in "parent", "waits_with":
         if task.body.get(link):
             raise invalid(link, "is not supported in an outbox")
@@ -38,7 +30,8 @@ def insert(transaction: Transaction, table: str, queue: str, task: NewTask) -> A
     quoted = ".".join(f'"{part}"' for part in table.split("."))
     # The JSON is bound as text, so that no driver encodes it again.
     sql = f"INSERT INTO {quoted} (queue, task) VALUES ({{}}, CAST({{}} AS text)::json)"  # noqa: S608
-    body = json.dumps(task.body, ensure_ascii=False)
+    # The table's trigger does not accept a delay.
+    body = json.dumps(with_start_time(task.body), ensure_ascii=False)
     packages = {base.__module__.partition(".")[0] for base in type(transaction).__mro__}
     if "sqlalchemy" in packages:
         statement = importlib.import_module("sqlalchemy").text(sql.format(":queue", ":task"))

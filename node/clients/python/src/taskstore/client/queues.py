@@ -1,28 +1,17 @@
 """Queue operations: settings, statistics, pause and delete."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeAlias, cast
+from typing import Any, Unpack, cast
 from urllib.parse import quote
 
 from taskstore.errors import error_for
-from taskstore.protocol.messages import QueueRules as QueueRules
+from taskstore.protocol.messages import QueueSettings as QueueSettings
 from taskstore.protocol.messages import QueueStats as QueueStats
-from taskstore.protocol.names import to_standard_names
-from taskstore.protocol.wire import to_fields, to_options
+from taskstore.protocol.wire import to_fields, to_settings
+from taskstore.transport.retry import Flow
 
 from .base import BaseClient, Operation
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from typing_extensions import Unpack
-
-    from taskstore.protocol.names import DEPRECATED, Deprecated
-    from taskstore.transport.retry import Flow
-
-QueueSettings: TypeAlias = QueueRules
 
 STATE_COUNTS = (
     "pending",
@@ -42,23 +31,15 @@ class Queue:
 
     name: str
     paused: bool
-    if TYPE_CHECKING:
-        rules: Deprecated[QueueRules] = DEPRECATED
-        """Deprecated: use `settings`. This has their earlier names."""
-    else:
-        rules: QueueRules
+    settings: QueueSettings
+    """With durations in seconds. One that is not set is None."""
     stats: QueueStats
-
-    @property
-    def settings(self) -> QueueSettings:
-        """The queue settings, with durations in seconds."""
-        return cast("QueueSettings", to_standard_names(self.rules))
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Queue:
         """Parse a queue response."""
-        rules = cast("QueueRules", to_options(body["rules"]))
-        return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=_stats(body["stats"]))
+        settings = cast("QueueSettings", to_settings(body["settings"]))
+        return cls(name=body["queue"], paused=body["paused"], settings=settings, stats=body["stats"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,10 +49,6 @@ class ListedQueue:
     name: str
     paused: bool
     stats: QueueStats
-
-
-def _stats(body: Mapping[str, Any]) -> QueueStats:
-    return cast("QueueStats", {**body, **to_standard_names(body)})
 
 
 class QueueOperations(BaseClient):
@@ -85,26 +62,22 @@ class QueueOperations(BaseClient):
     @Operation
     def stats(self, queue: str) -> Flow[QueueStats]:
         """Return a queue's task counts by state, and its cumulative counters."""
-        return _stats((yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
+        return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
 
     @Operation
-    def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
-        """List up to `limit` queues with this name prefix, sorted by name."""
+    def queues(self, prefix: str = "", *, limit: int | None = None) -> Flow[list[ListedQueue]]:
+        """List the queues with this name prefix, sorted by name, up to `limit`."""
         found = yield from self._paginate("/queues", {"prefix": prefix}, "queues", limit)
-        return [
-            ListedQueue(name=one["queue"], paused=one["paused"], stats=_stats(one["stats"])) for one in found
-        ]
+        return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
 
     @Operation
-    def set_queue(self, name: str, **rules: Unpack[QueueSettings]) -> Flow[Queue]:
-        """Update the given queue settings and keep the others. 0 restores a default.
+    def set_queue(self, name: str, **settings: Unpack[QueueSettings]) -> Flow[Queue]:
+        """Update the given queue settings and keep the others. None restores a default, and 0 is an error.
 
         `max_length` and `max_bytes` limit the queue's unfinished tasks. A create that would exceed them
         raises `StoreFullError`.
         """
-        path = f"/queues/{quote(name, safe='')}"
-        before = (yield from self._get(path))["rules"]
-        return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
+        return Queue.read((yield from self._patch(f"/queues/{quote(name, safe='')}", to_fields(settings))))
 
     @Operation
     def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
@@ -119,7 +92,7 @@ class QueueOperations(BaseClient):
             queue = yield from self._delete(f"/queues/{quote(name, safe='')}", query)
             remaining = sum(queue["stats"].get(state, 0) for state in STATE_COUNTS)
             # The store clears the settings last, so they can outlive the last task.
-            if not (remaining or queue["paused"] or any(queue["rules"].values())):
+            if not (remaining or queue["paused"] or any(queue["settings"].values())):
                 return
             if remaining >= previous:
                 leftover = f"{remaining} tasks" if remaining else "its settings"

@@ -1,28 +1,20 @@
 """Key-value records, their leases, and transactions over records and tasks."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from taskstore import clock
 from taskstore.errors import ConflictError, LeaseLostError
 from taskstore.protocol.messages import RecordFields
-from taskstore.protocol.names import either
-from taskstore.protocol.wire import Seconds, deadline_after, encode, milliseconds, new_id, to_base64
-from taskstore.task import NewTask, Outcome, Task, option_names
+from taskstore.protocol.wire import Seconds, deadline_after, encode, lease_ms, lifetime_ms, new_id, to_base64
+from taskstore.task import NewTask, Outcome, Task
 from taskstore.transport.coalescer import BatchKind
+from taskstore.transport.retry import Flow
 
-from .base import WAIT_SECONDS_MAX, BaseClient, Operation, naming_options
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from typing_extensions import Self
-
-    from taskstore.transport.retry import Flow
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation
 
 LEASE_SECONDS = 30.0
 """The store's default lease duration."""
@@ -58,13 +50,16 @@ class Position(NamedTuple):
 
 
 class Written(NamedTuple):
-    """The result of a transaction. If it is not `done`, `found` has the conflicting records."""
+    """The result of a transaction. One that is not `done` is falsy, and has the conflicts in `found`."""
 
     done: bool
     revision: int
     added: list[int]
     """The new value of each `Add`."""
     found: list[Record]
+
+    def __bool__(self) -> bool:
+        return self.done
 
 
 @dataclass(frozen=True)
@@ -92,7 +87,7 @@ class Put(NamedTuple):
 
     key: str
     value: object
-    ttl: Seconds = 0
+    ttl: Seconds | None = None
 
 
 class Delete(NamedTuple):
@@ -107,38 +102,16 @@ class Add(NamedTuple):
     key: str
     by: int = 1
     maximum: int | None = None
-    ttl: Seconds = 0
+    ttl: Seconds | None = None
 
 
-class _AcquireTuple(NamedTuple):
-    key: str
-    holder: str = ""
-    lease: Seconds = 0
-    drop: bool = False
-    """Deprecated: use `ephemeral`."""
-
-
-class Acquire(_AcquireTuple):
+class Acquire(NamedTuple):
     """Acquire a lease on a record. With `ephemeral`, the record is deleted when the lease ends."""
 
-    __slots__ = ()
-
-    def __new__(
-        cls,
-        key: str,
-        holder: str = "",
-        lease: Seconds = 0,
-        drop: bool | None = None,  # noqa: FBT001
-        *,
-        ephemeral: bool | None = None,
-    ) -> Self:
-        """Accept both names of the flag."""
-        return super().__new__(cls, key, holder, lease, either(default=False, ephemeral=ephemeral, drop=drop))
-
-    @property
-    def ephemeral(self) -> bool:
-        """Whether the record is deleted when the lease ends."""
-        return self.drop
+    key: str
+    holder: str = ""
+    lease: Seconds | None = None
+    ephemeral: bool = False
 
 
 class Create(NamedTuple):
@@ -155,9 +128,9 @@ class Settle(NamedTuple):
     outcome: Outcome
 
 
-Condition: TypeAlias = Unchanged | Lease | Task
+type Condition = Unchanged | Lease | Task
 """An unchanged revision, or a record or task lease that is still held."""
-Effect: TypeAlias = Put | Delete | Add | Acquire | Create | Settle
+type Effect = Put | Delete | Add | Acquire | Create | Settle
 
 
 def _condition(condition: Condition) -> dict[str, object]:
@@ -173,18 +146,41 @@ def _condition(condition: Condition) -> dict[str, object]:
 def _effect(effect: Effect) -> dict[str, object]:
     match effect:
         case Put(key, value, ttl):
-            return {"put": {"key": key, "value": to_base64(encode(value)), "ttl_ms": milliseconds(ttl)}}
+            return {"put": {"key": key, "value": to_base64(encode(value)), "ttl_ms": lifetime_ms(ttl)}}
         case Delete(key):
             return {"delete": {"key": key}}
         case Add(key, by, maximum, ttl):
             top = None if maximum is None else str(maximum)
-            return {"add": {"key": key, "by": str(by), "max": top, "ttl_ms": milliseconds(ttl)}}
-        case Acquire(key, holder, lease, drop):
-            return {"acquire": {"key": key, "holder": holder, "lease_ms": milliseconds(lease), "drop": drop}}
+            return {"add": {"key": key, "by": str(by), "max": top, "ttl_ms": lifetime_ms(ttl)}}
+        case Acquire(key, holder, lease, ephemeral):
+            length = lease_ms(lease)
+            return {"acquire": {"key": key, "holder": holder, "lease_ms": length, "ephemeral": ephemeral}}
         case Create(queue, task):
             return {"create": {"queue": queue, "task": task.body}}
         case Settle(task, outcome):
             return {"settle": outcome.settle(task.lease_body)}
+
+
+def _conflict(effects: Sequence[Effect], when: Sequence[Condition], found: list[Record]) -> ConflictError:
+    """Explain why a transaction did not commit, given its conflicting records."""
+    held = {one.key for one in when if isinstance(one, Lease)}
+    changed = {one.key for one in effects if isinstance(one, Put | Delete | Add | Acquire)} - held
+    for record in found:
+        if record.lease_token and record.key in changed:
+            holder = record.holder or "another holder"
+            return ConflictError("LEASE_HELD", f"record {record.key} is leased by {holder}", found)
+    revisions = {record.key: record.revision for record in found}
+    expected = [one for one in when if isinstance(one, Unchanged)]
+    stale = [one.key for one in expected if revisions.get(one.key, one.revision) != one.revision]
+    if stale:
+        detail = f"record {stale[0]} has revision {revisions[stale[0]]}"
+    else:
+        # The store does not name a record that is missing, so list what it can have been.
+        causes = [f"there is no record {one.key}" for one in expected if one.revision]
+        limited = [one for one in effects if isinstance(one, Add) and one.maximum is not None]
+        causes += [f"record {one.key} would exceed {one.maximum}" for one in limited]
+        detail = ", or ".join(causes) or "a record conflicts with the transaction"
+    return ConflictError("REVISION_MISMATCH", detail, found)
 
 
 class RecordOperations(BaseClient):
@@ -205,27 +201,34 @@ class RecordOperations(BaseClient):
 
     @Operation
     def records(
-        self, prefix: str = "", *, limit: int | None = 100, descending: bool = False
+        self, prefix: str = "", *, limit: int | None = None, descending: bool = False
     ) -> Flow[list[Record]]:
-        """List up to `limit` records with this key prefix, sorted by key."""
+        """List the records with this key prefix, sorted by key, up to `limit`."""
         query = {"prefix": prefix, "descending": str(descending).lower(), **self._min_revision()}
         found = yield from self._paginate("/records", query, "records", limit)
         return [Record.read(record) for record in found]
 
     @Operation
     def write(self, *effects: Effect, when: Sequence[Condition] = (), wait: Seconds = 0) -> Flow[Written]:
-        """Apply all effects atomically, or none if a condition fails or a record has another lease holder.
+        """Apply all effects atomically, or none of them.
 
-        `wait` is how long the store may wait for the transaction to become possible.
+        Raise `ConflictError` if a condition fails, a record has another lease holder, or a counter would
+        exceed its maximum. `wait` is how long the store may wait for the transaction to become possible.
         """
+        written = yield from RecordOperations.try_write(self, *effects, when=when, wait=wait)
+        if not written:
+            raise _conflict(effects, when, written.found)
+        return written
+
+    @Operation
+    def try_write(self, *effects: Effect, when: Sequence[Condition] = (), wait: Seconds = 0) -> Flow[Written]:
+        """Like `write`, but return a falsy result instead of raising `ConflictError`."""
         body = {
             "request_id": new_id(),
             "conditions": [_condition(condition) for condition in when],
             "effects": [_effect(effect) for effect in effects],
         }
-        request = self._post_traced("/records:write", body, wait=wait, batch=BatchKind.WRITE)
-        tasks = (effect.task for effect in effects if isinstance(effect, Create))
-        response = yield from naming_options(request, option_names(tasks))
+        response = yield from self._post("/records:write", body, wait=wait, batch=BatchKind.WRITE)
         for seen in response, *response["found"]:
             self._revisions.observe(seen["revision"])
         found = [Record.read(record) for record in response["found"]]
@@ -240,18 +243,7 @@ class RecordOperations(BaseClient):
         key = str(effect[0])
         when: list[Condition] = [] if revision is None else [Unchanged(key, revision)]
         when += [lease] if lease else []
-        written = yield from RecordOperations.write(self, effect, when=when, wait=wait)
-        if written.done:
-            return written
-        found = next(iter(written.found), None)
-        if found and found.lease_token and not lease:
-            holder = found.holder or "another holder"
-            raise ConflictError("LEASE_HELD", f"record {key} is leased by {holder}", written.found)
-        if isinstance(effect, Add):
-            detail = f"record {key} would exceed {effect.maximum}"
-        else:
-            detail = f"record {key} has revision {found.revision}" if found else f"there is no record {key}"
-        raise ConflictError("REVISION_MISMATCH", detail, written.found)
+        return RecordOperations.write(self, effect, when=when, wait=wait)
 
     @Operation
     def put(
@@ -259,11 +251,13 @@ class RecordOperations(BaseClient):
         key: str,
         value: object,
         *,
-        ttl: Seconds = 0,
+        ttl: Seconds | None = None,
         revision: int | None = None,
         lease: Lease | None = None,
     ) -> Flow[int]:
         """Set a value and return its revision. Raise `ConflictError` if a condition fails.
+
+        The record expires after `ttl`, or at once if that is 0 or negative. None keeps it forever.
 
         `revision` makes it a compare-and-swap; 0 means that the record must not exist. A leased record can
         only be changed with its `lease`.
@@ -276,7 +270,9 @@ class RecordOperations(BaseClient):
         yield from self._write_one(Delete(key), revision, lease)
 
     @Operation
-    def add(self, key: str, by: int = 1, *, maximum: int | None = None, ttl: Seconds = 0) -> Flow[int]:
+    def add(
+        self, key: str, by: int = 1, *, maximum: int | None = None, ttl: Seconds | None = None
+    ) -> Flow[int]:
         """Increment a counter and return its new value. `ttl` starts at the first increment.
 
         Raise `ConflictError` if the sum would exceed `maximum`.
@@ -289,30 +285,28 @@ class RecordOperations(BaseClient):
         key: str,
         *,
         holder: str = "",
-        lease: Seconds = 0,
+        lease: Seconds | None = None,
         wait: Seconds | None = 0,
-        ephemeral: bool | None = None,
-        drop: bool | None = None,
+        ephemeral: bool = False,
     ) -> Flow[Lease]:
         """Acquire a lease on a record, which need not exist. `lock` also renews and releases it.
 
         Raise `ConflictError` if the lease is not free within `wait`. None waits forever. With `ephemeral`,
-        the record is deleted when the lease ends. `drop` is its deprecated name.
+        the record is deleted when the lease ends.
         """
-        drop = either(default=False, ephemeral=ephemeral, drop=drop)
-        return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
+        return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, ephemeral=ephemeral))[0]
 
     def _acquire(
-        self, key: str, *, holder: str, lease: Seconds, wait: Seconds | None, drop: bool
+        self, key: str, *, holder: str, lease: Seconds | None, wait: Seconds | None, ephemeral: bool
     ) -> Flow[tuple[Lease, float]]:
         """Acquire a lease. Also return the earliest monotonic time at which it can have started."""
         end = deadline_after(wait)
-        stale_after = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
+        stale_after = (lease_ms(lease) / 1_000 or LEASE_SECONDS) / 3
         while True:
             sent_at = clock.monotonic()
             left = max(end - sent_at, 0.0)
             try:
-                effect = Acquire(key, holder, lease, drop)
+                effect = Acquire(key, holder, lease, ephemeral)
                 written = yield from self._write_one(effect, wait=min(left, WAIT_SECONDS_MAX))
                 acquired = Lease(key, written.revision)
                 while clock.monotonic() - sent_at > stale_after:
@@ -329,13 +323,13 @@ class RecordOperations(BaseClient):
 
     @Operation
     def extend_lease(
-        self, lease: Lease, length: Seconds = 0, *, deadline: Seconds | None = None
+        self, lease: Lease, length: Seconds | None = None, *, deadline: Seconds | None = None
     ) -> Flow[float]:
         """Renew a record's lease and return its duration in seconds.
 
         `deadline` can shorten the client's retry deadline for this call.
         """
-        body = {"lease_token": str(lease.token), "lease_ms": milliseconds(length)}
+        body = {"lease_token": str(lease.token), "lease_ms": lease_ms(length)}
         path = f"/records/{quote(lease.key, safe='')}:extend"
         response = yield from self._post(path, body, deadline=deadline)
         return float(response["lease_ms"]) / 1_000

@@ -1,7 +1,5 @@
 """The revision that follower reads must reflect."""
 
-from __future__ import annotations
-
 
 class SeenRevisions:
     """Tracks the highest revision that a client and its views have written or read."""

@@ -1,28 +1,18 @@
 """Cron and interval schedules."""
 
-from __future__ import annotations
-
 import base64
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, cast
+from datetime import datetime
+from typing import Any, Unpack, cast
 from urllib.parse import quote
 
-from taskstore.errors import ScheduleNotFoundError
-from taskstore.protocol.names import to_standard_names
-from taskstore.protocol.tracing import without_trace
+from taskstore.protocol.tracing import TRACE_FIELDS
 from taskstore.protocol.wire import Seconds, decode, milliseconds, moment, new_id, to_options
 from taskstore.task import Created, NewTask, ScheduleOptions
+from taskstore.transport.retry import Flow
 
 from .base import BaseClient, Operation
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from datetime import datetime
-
-    from typing_extensions import Unpack
-
-    from taskstore.protocol.names import DEPRECATED, Deprecated
-    from taskstore.transport.retry import Flow
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,11 +22,8 @@ class Schedule:
     name: str
     queue: str
     payload: Any
-    if TYPE_CHECKING:
-        options: Deprecated[ScheduleOptions] = DEPRECATED
-        """Deprecated: use `task`. This has the earlier names of the options."""
-    else:
-        options: ScheduleOptions
+    task: ScheduleOptions
+    """Task options that differ from the defaults, with durations in seconds."""
     cron: str
     time_zone: str
     every: float
@@ -49,11 +36,6 @@ class Schedule:
     last_id: str
     """Id of the task that the last tick created."""
 
-    @property
-    def task(self) -> ScheduleOptions:
-        """Task options that differ from the defaults, with durations in seconds."""
-        return cast("ScheduleOptions", to_standard_names(self.options))
-
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Schedule:
         """Parse a schedule response."""
@@ -63,7 +45,7 @@ class Schedule:
             name=body["name"],
             queue=body["queue"],
             payload=decode(base64.b64decode(task["payload"]), task["content_type"]),
-            options=cast("ScheduleOptions", options),
+            task=cast("ScheduleOptions", options),
             cron=body["cron"],
             time_zone=body["time_zone"],
             every=body["every_ms"] / 1_000,
@@ -83,8 +65,8 @@ class ScheduleOperations(BaseClient):
         return Schedule.read((yield from self._get(_path(name))))
 
     @Operation
-    def schedules(self, *, limit: int | None = 100) -> Flow[list[Schedule]]:
-        """List up to `limit` schedules sorted by name, or all if it is None."""
+    def schedules(self, *, limit: int | None = None) -> Flow[list[Schedule]]:
+        """List the schedules, sorted by name, up to `limit`."""
         found = yield from self._paginate("/schedules", {}, "schedules", limit)
         return [Schedule.read(schedule) for schedule in found]
 
@@ -106,11 +88,9 @@ class ScheduleOperations(BaseClient):
         Give either `cron`, such as `30 2 * * *`, with an optional `time_zone` (default UTC), or an interval
         in `every`. If `paused` is None, an existing schedule keeps its state.
         """
-        if paused is None:
-            try:
-                paused = (yield from ScheduleOperations.schedule(self, name)).paused
-            except ScheduleNotFoundError:
-                paused = False
+        # Ticks are not part of the caller's trace.
+        fields = NewTask(payload, **options).body
+        task = {field: value for field, value in fields.items() if field not in TRACE_FIELDS}
         # Each tick gets its own id. Pass on an explicit one so that the store rejects it.
         given: dict[str, Any] = {**options}
         body = {
@@ -118,29 +98,20 @@ class ScheduleOperations(BaseClient):
             "cron": cron,
             "time_zone": time_zone,
             "every_ms": milliseconds(every),
-            # Ticks are not part of the caller's trace.
-            "task": {**without_trace(NewTask(payload, **options).body), "id": given.get("id", "")},
+            "task": {**task, "id": given.get("id", "")},
             "paused": paused,
         }
         return Schedule.read((yield from self._put(_path(name), body)))
 
-    def _set_paused(self, name: str, *, paused: bool) -> Flow[Schedule]:
-        found = yield from self._get(_path(name))
-        body = {key: found[key] for key in ("queue", "cron", "time_zone", "every_ms")}
-        # A response has a JSON payload in two encodings, but a request allows only one.
-        task = {key: value for key, value in found["task"].items() if key != "json"}
-        response = yield from self._put(_path(name), {**body, "task": task, "paused": paused})
-        return Schedule.read(response)
-
     @Operation
     def pause_schedule(self, name: str) -> Flow[Schedule]:
         """Pause a schedule. Ticks missed while it is paused are skipped."""
-        return (yield from self._set_paused(name, paused=True))
+        return Schedule.read((yield from self._post(f"{_path(name)}:pause", {})))
 
     @Operation
     def resume_schedule(self, name: str) -> Flow[Schedule]:
         """Resume a paused schedule."""
-        return (yield from self._set_paused(name, paused=False))
+        return Schedule.read((yield from self._post(f"{_path(name)}:resume", {})))
 
     @Operation
     def run_schedule(self, name: str) -> Flow[Created]:

@@ -1,21 +1,19 @@
 """The blocking and asyncio clients, which perform the I/O for the operations."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import os
 import socket
 import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import Any, Self, cast
 
-from taskstore.protocol.names import either
-from taskstore.protocol.wire import Seconds, milliseconds
+from taskstore.protocol.wire import Seconds, lease_ms
 from taskstore.transport.async_connection import AsyncConnections
 from taskstore.transport.coalescer import Call
 from taskstore.transport.connection import Connections
-from taskstore.transport.retry import Disconnect, Overdue
+from taskstore.transport.retry import Attempt, Disconnect, Flow, NoResponse, Overdue, Response
 from taskstore.transport.settings import Settings
 from taskstore.transport.slots import SlotRequest
 
@@ -29,15 +27,6 @@ from .tasks import TaskOperations
 from .watch import Watch
 from .workflows import WorkflowOperations
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-
-    from taskstore.transport.retry import Attempt, Flow, NoResponse, Response
-
-T = TypeVar("T")
-L = TypeVar("L")
-C = TypeVar("C", bound="_Client[Any]")
-
 DEADLINE_SECONDS = 30.0
 """How long a call is retried, in addition to its long-poll time."""
 PRODUCER_DEADLINE_SECONDS = 8.0
@@ -45,7 +34,7 @@ PRODUCER_DEADLINE_SECONDS = 8.0
 LOCK_SECONDS = 30.0
 
 
-class _Client(
+class _Client[L](
     TaskOperations,
     QueueOperations,
     GroupOperations,
@@ -53,7 +42,6 @@ class _Client(
     ScheduleOperations,
     RecordOperations,
     WorkflowOperations,
-    Generic[L],
 ):
     _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
 
@@ -82,7 +70,7 @@ class _Client(
         self._by_process: dict[int, Connections] = {}
         self._by_loop: dict[asyncio.AbstractEventLoop, AsyncConnections] = {}
 
-    def from_any_member(self: C) -> C:
+    def from_any_member(self) -> Self:
         """Return a view with follower reads: the connected member serves its record gets and lists.
 
         They reflect every record that this client or its views have written or read, but may miss recent
@@ -99,18 +87,15 @@ class _Client(
         wait: Seconds | None = None,
         lease: Seconds = LOCK_SECONDS,
         holder: str = "",
-        ephemeral: bool | None = None,
-        drop: bool | None = None,
+        ephemeral: bool = True,
     ) -> L:
         """Return a lock for a `with` or `async with` block. The lock is a lease on the record `key`.
 
         Entering raises `ConflictError` if the lock is not free within `wait`; None waits forever. The record
-        is deleted on unlock, unless `ephemeral=False` keeps its value for the next holder. `drop` is the
-        deprecated name of `ephemeral`.
+        is deleted on unlock, unless `ephemeral=False` keeps its value for the next holder.
         """
-        drop = either(default=True, ephemeral=ephemeral, drop=drop)
-        options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
-        return self._lock_class(self, key, milliseconds(lease) / 1_000, options)
+        options = {"wait": wait, "holder": holder or socket.gethostname(), "ephemeral": ephemeral}
+        return self._lock_class(self, key, lease_ms(lease) / 1_000, options)
 
 
 class Store(_Client[Lock]):
@@ -123,7 +108,7 @@ class Store(_Client[Lock]):
 
     _lock_class = Lock
 
-    def run(self, flow: Flow[T]) -> T:
+    def run[T](self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
 
         def send(poll_max: float) -> Response | NoResponse | Overdue:
@@ -173,7 +158,7 @@ class Store(_Client[Lock]):
         if connections is not None:
             connections.close()
 
-    def __enter__(self) -> Store:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -185,7 +170,7 @@ class AsyncStore(_Client[AsyncLock]):
 
     _lock_class = AsyncLock
 
-    async def run(self, flow: Flow[T]) -> T:
+    async def run[T](self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
 
         def send(poll_max: float) -> Awaitable[Response | NoResponse | Overdue]:
@@ -237,7 +222,7 @@ class AsyncStore(_Client[AsyncLock]):
             await connections.close()
             self._by_loop.pop(loop, None)
 
-    async def __aenter__(self) -> AsyncStore:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -1,53 +1,39 @@
 """Task operations."""
 
-from __future__ import annotations
-
 import logging
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
+from typing import Any, Literal, NamedTuple, TypedDict, Unpack
 from urllib.parse import quote
 
 from taskstore import clock
 from taskstore.errors import (
     BatchError,
     DuplicateError,
-    FullBatchError,
     StoreError,
     StoreFullError,
     TaskFailedError,
     TaskNotFoundError,
     error_for,
-    name_given_options,
 )
-from taskstore.protocol.names import either
-from taskstore.protocol.wire import Seconds, deadline_after, milliseconds, new_id, unix_ms
-from taskstore.task import (
-    Complete,
-    Created,
-    Failure,
-    NewTask,
-    Outcome,
-    Release,
-    Task,
-    TaskOptions,
-    option_names,
+from taskstore.protocol.wire import (
+    Seconds,
+    deadline_after,
+    lease_ms,
+    new_id,
+    positive,
+    to_list,
+    to_query,
+    unix_ms,
 )
-from taskstore.transport.retry import Request
+from taskstore.task import Complete, Created, Failure, NewTask, Outcome, Release, Task, TaskOptions
+from taskstore.transport.retry import Flow, Request
 from taskstore.v1 import ACT_IDS_MAX, CHECK_LEASES_LEASES_MAX
 
-from .base import WAIT_SECONDS_MAX, BaseClient, Operation, naming_options
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation
 from .batching import CreatePlan, batches
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from typing_extensions import Unpack
-
-    from taskstore.transport.retry import Flow
-
-T = TypeVar("T")
 
 log = logging.getLogger("taskstore")
 
@@ -56,8 +42,14 @@ HOLD_SECONDS = 86_400
 
 
 class TaskFilter(TypedDict, total=False):
-    """Filters for lists and bulk actions. A time can also be given as seconds ago."""
+    """Filters for lists and bulk actions. A time can also be given as seconds ago.
 
+    Omit a filter that should not apply. One that is empty, 0 or None is an error.
+    """
+
+    states: str | Iterable[str]
+    labels: str | Iterable[str]
+    """A task must have all of them."""
     kind: str
     group: str
     error: str
@@ -71,6 +63,24 @@ class TaskFilter(TypedDict, total=False):
     before: datetime | Seconds
 
 
+class ActionFilter(TaskFilter, total=False):
+    """Filters for bulk actions."""
+
+    since: datetime | Seconds
+    """Only tasks that finished after this time."""
+    all: bool
+    """Confirms a cancel or delete of a whole queue, or a delete by `after` or `before` in every state."""
+
+
+class CheckedLeases(NamedTuple):
+    """Task ids from `check_leases`."""
+
+    ended: set[str]
+    """Their leases may have ended. Extend them to find out."""
+    paused: set[str]
+    """Their queue or group is paused. Release those that have not started."""
+
+
 class TaskOperations(BaseClient):
     """Operations for producers and workers."""
 
@@ -81,12 +91,12 @@ class TaskOperations(BaseClient):
         Strings round-trip unchanged, even file names that are not valid UTF-8.
         """
         task = NewTask(payload, **options)
-        response = yield from self._post_traced(_tasks_path(queue), task.body)
+        response = yield from self._post(_tasks_path(queue), task.body)
         return Created.read(response)
 
     @Operation
     def create_many(self, queue: str, tasks: Iterable[object]) -> Flow[list[Created]]:
-        """Create a task for each payload or `NewTask`. Raise `BatchError` if some were rejected.
+        """Create a task for each payload or `NewTask`. Raise `BatchError` if any was rejected.
 
         A parent waits for all its children, even if they span several requests. After any other error, repeat
         the call with the same ids within a day; later, the parent waits only for the children that exist.
@@ -103,9 +113,8 @@ class TaskOperations(BaseClient):
         results: dict[int, Created | StoreError] = {}
 
         def send(items: list[int]) -> Flow[None]:
-            request = self._post_traced(path, {"tasks": [bodies[item] for item in items]})
             try:
-                response = yield from naming_options(request, option_names(new))
+                response = yield from self._post(path, {"tasks": [bodies[item] for item in items]})
             except StoreFullError as error:
                 if error.reason != "QUEUE_FULL":
                     raise
@@ -136,13 +145,7 @@ class TaskOperations(BaseClient):
                 # WRONG_STATE: an earlier call released the task, and it has completed.
                 if "error" in result and result["error"]["reason"] != "WRONG_STATE":
                     results[item] = _item_error(result)
-        ordered = [results[item] for item in range(len(new))]
-        for task, result in zip(new, ordered, strict=True):
-            if isinstance(result, StoreError):
-                name_given_options(result, task.option_names)
-        if ordered and all(isinstance(result, StoreFullError) for result in ordered):
-            raise FullBatchError(ordered)
-        return _raise_on_errors(ordered)
+        return _raise_on_errors([results[item] for item in range(len(new))])
 
     def _check_manage_permission(self, queue: str) -> Flow[None]:
         """Check that held tasks can be released later, using a filter that matches no task."""
@@ -160,23 +163,21 @@ class TaskOperations(BaseClient):
         self,
         queues: str | Sequence[str],
         *,
-        max_tasks: int | None = None,
+        max_tasks: int = 1,
         wait: Seconds = 0,
-        lease: Seconds = 0,
+        lease: Seconds | None = None,
         worker: str = "",
         claim_id: str = "",
-        tasks_max: int | None = None,
     ) -> Flow[list[Task]]:
         """Lease tasks from the first queue that has any. The result may be empty.
 
-        `max_tasks` defaults to 1, and `tasks_max` is its deprecated name. Long-poll for up to `wait`, at most
-        a minute.
+        Long-poll for up to `wait`, at most a minute.
         """
         body: dict[str, object] = {
-            "queues": _as_list(queues),
+            "queues": to_list(queues),
             "claim_id": claim_id or new_id(),
-            "tasks_max": either(1, max_tasks=max_tasks, tasks_max=tasks_max),
-            "lease_ms": milliseconds(lease),
+            "max_tasks": positive("max_tasks", max_tasks),
+            "lease_ms": lease_ms(lease),
             "worker": worker,
         }
         response = yield from self._post("/tasks:claim", body, wait=wait)
@@ -192,21 +193,25 @@ class TaskOperations(BaseClient):
         return results
 
     @Operation
-    def extend(self, task: Task, lease: Seconds = 0) -> Flow[float]:
+    def extend(self, task: Task, lease: Seconds | None = None) -> Flow[float]:
         """Renew the lease for `lease` or its default duration, and return that duration in seconds.
 
         This also reports `task.progress`.
         """
-        body = {"lease_token": str(task.lease_token), "lease_ms": milliseconds(lease), **_progress(task)}
+        body = {
+            "lease_token": str(task.lease_token),
+            "lease_ms": lease_ms(lease),
+            "progress": task.progress,
+        }
         response = yield from self._post(f"/tasks/{quote(task.id, safe='')}:extend", body)
         return float(response["lease_ms"]) / 1_000
 
     @Operation
-    def extend_many(self, tasks: Sequence[Task], lease: Seconds = 0) -> Flow[list[float]]:
+    def extend_many(self, tasks: Sequence[Task], lease: Seconds | None = None) -> Flow[list[float]]:
         """Renew many leases at once. Raise `BatchError` if some are lost."""
-        lease_ms = {"lease_ms": milliseconds(lease)}
+        length = {"lease_ms": lease_ms(lease)}
         extends: list[dict[str, object]] = [
-            {"extend": {**task.lease_body, **lease_ms, **_progress(task)}} for task in tasks
+            {"extend": {**task.lease_body, **length, "progress": task.progress}} for task in tasks
         ]
         results = yield from self._settle_all(extends, [0] * len(extends))
         return _raise_on_errors(
@@ -214,17 +219,19 @@ class TaskOperations(BaseClient):
         )
 
     @Operation
-    def check_leases(self, tasks: Sequence[Task]) -> Flow[set[str]]:
-        """Return the ids of the claimed tasks whose leases may have ended. Extend those to find out.
+    def check_leases(self, tasks: Sequence[Task]) -> Flow[CheckedLeases]:
+        """Return which claimed tasks may have lost their lease, and which are paused.
 
-        This is only a hint, and older stores lack the call, so errors are ignored.
+        This is only a hint, so errors are ignored.
         """
-        ended: set[str] = set()
+        checked = CheckedLeases(set(), set())
         for start in range(0, len(tasks), CHECK_LEASES_LEASES_MAX):
             body = {"leases": [task.lease_body for task in tasks[start : start + CHECK_LEASES_LEASES_MAX]]}
             response = yield from self._retrier.try_once(Request("POST", f"{self._base}/tasks:check", body))
-            ended.update(response["ended"] if response else ())
-        return ended
+            if response:
+                checked.ended.update(response["ended"])
+                checked.paused.update(response.get("paused", ()))
+        return checked
 
     @Operation
     def settle(self, outcomes: Iterable[tuple[Task, Outcome]]) -> Flow[None]:
@@ -260,6 +267,8 @@ class TaskOperations(BaseClient):
     def cancel(self, task_id: str) -> Flow[None]:
         """Cancel a task. A running handler is cancelled in about a second.
 
+        A cancelled dead letter is left alone by a bulk retry.
+
         Given a workflow's id, this cancels only its last step. See `cancel_workflow`.
         """
         response = yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
@@ -280,39 +289,23 @@ class TaskOperations(BaseClient):
 
     @Operation
     def act(
-        self,
-        action: Literal["RUN", "CANCEL", "DELETE"],
-        queue: str,
-        *,
-        states: str | Iterable[str] = (),
-        labels: str | Iterable[str] = (),
-        since: datetime | Seconds | None = None,
-        allow_empty: bool = False,
-        **filters: Unpack[TaskFilter],
+        self, action: Literal["RUN", "CANCEL", "DELETE"], queue: str, **filters: Unpack[ActionFilter]
     ) -> Flow[int]:
         """Retry, cancel or delete all matching tasks of a queue, and return their number.
 
-        A task must have all given `labels`. Without `states`, `RUN` retries only discarded tasks, and with
-        `error` or `fingerprint` also retrying ones. `since` matches tasks that finished after this time, or
-        within this many seconds. An empty `states`, `labels` or `kind` is an error, unless `allow_empty`
-        makes it count as not given.
+        To cancel or delete without a filter, pass `all=True`. Without `states`, `RUN` retries only discarded
+        tasks, and with `error` or `fingerprint` also retrying ones. Only those two select expired tasks.
         """
-        lists = {"states": states, "labels": labels}
-        given: dict[str, object] = {name: _as_list(items) for name, items in lists.items() if items != ()}
-        if "kind" in filters:
-            given["kind"] = filters.pop("kind")
-        if allow_empty:
-            given = {name: value for name, value in given.items() if value}
-        _reject_empty(given)
-        task_filter: dict[str, object] = {"queue": queue, **given, **_filter_fields(filters)}
-        if since is not None:
-            task_filter["finished_from_ms"] = _past_ms(since)
+        body = {"action": action, "filter": {"queue": queue, **_filter_fields(filters)}}
         changed = 0
         while True:
-            response = yield from self._post("/tasks:act", {"action": action, "filter": task_filter})
+            response = yield from self._post("/tasks:act", body)
             changed += int(response["tasks"])
             if not response["more"]:
-                return changed
+                break
+        if action == "RUN" and (expired := int(response["spared"])):
+            log.warning("skipped %d expired tasks of %s; to retry them, filter by error", expired, queue)
+        return changed
 
     @Operation
     def get(self, task_id: str, *, wait: Seconds = 0) -> Flow[Task]:
@@ -345,52 +338,33 @@ class TaskOperations(BaseClient):
         self,
         queue: str,
         *,
-        states: str | Iterable[str] = (),
-        labels: str | Iterable[str] = (),
-        limit: int | None = 100,
+        limit: int | None = None,
         full: bool = False,
         newest_first: bool = False,
         **filters: Unpack[TaskFilter],
     ) -> Flow[list[Task]]:
-        """List up to `limit` tasks of a queue in creation order, or all if it is None.
-
-        A task must have all given `labels`. `full` includes payloads and results.
-        """
-        query: dict[str, object] = {"view": "FULL" if full else "BASIC", **_filter_fields(filters)}
+        """List a queue's tasks in creation order, up to `limit`. `full` includes payloads and results."""
+        query = {"view": "FULL" if full else "BASIC", **to_query(_filter_fields(filters))}
         if newest_first:
             query["newest_first"] = "true"
-        if states:
-            query["states"] = ",".join(_as_list(states))
-        if labels:
-            query["labels"] = ",".join(_as_list(labels))
         found = yield from self._paginate(_tasks_path(queue), query, "tasks", limit)
         return [Task.read(task) for task in found]
 
 
 def _filter_fields(filters: TaskFilter) -> dict[str, object]:
-    """Return only the given fields, because older stores reject unknown ones."""
+    """Convert filters to request fields. An empty value stays empty, so that the store rejects it."""
     fields: dict[str, Any] = dict(filters)
-    texts = {"group", "error", "payload_contains", "fingerprint"}
-    _reject_empty({name: value for name, value in fields.items() if name in texts})
-    for name, field in ("after", "since_ms"), ("before", "before_ms"):
+    for name in fields.keys() & {"states", "labels"}:
+        fields[name] = to_list(fields[name])
+    for name, field in ("after", "since_ms"), ("before", "before_ms"), ("since", "finished_from_ms"):
         if name in fields:
-            fields[field] = _past_ms(fields.pop(name))
+            when = fields.pop(name)
+            fields[field] = _past_ms(when) if when else 0
     return fields
-
-
-def _reject_empty(filters: dict[str, object]) -> None:
-    for name, value in filters.items():
-        if not value:
-            raise ValueError(f"{name} must not be empty, because that would select every task")
 
 
 def _past_ms(when: datetime | Seconds) -> int:
     return unix_ms(when if isinstance(when, datetime) else -when)
-
-
-def _progress(task: Task) -> dict[str, object]:
-    """Omit an empty progress, because older stores reject the field."""
-    return {"progress": task.progress} if task.progress else {}
 
 
 @lru_cache(maxsize=256)
@@ -398,11 +372,7 @@ def _tasks_path(queue: str) -> str:
     return f"/queues/{quote(queue, safe='')}/tasks"
 
 
-def _as_list(given: str | Iterable[str]) -> list[str]:
-    return [given] if isinstance(given, str) else list(given)
-
-
-def _raise_on_errors(results: list[T | StoreError]) -> list[T]:
+def _raise_on_errors[T](results: list[T | StoreError]) -> list[T]:
     done = [result for result in results if not isinstance(result, StoreError)]
     if len(done) < len(results):
         raise BatchError(results)

@@ -1,40 +1,23 @@
 """Typed queues."""
 
-from __future__ import annotations
-
 import inspect
 import uuid
-from typing import TYPE_CHECKING, Any, Generic, cast, overload
+from collections.abc import Callable, Coroutine
+from typing import Any, Unpack, cast, overload
 
 from taskstore.errors import TaskFailedError
-from taskstore.protocol.names import with_defaults
-from taskstore.protocol.wire import content_type_of, decode, encode
-from taskstore.task import NewTask, Payload
+from taskstore.protocol.wire import Seconds, content_type_of, decode, encode
+from taskstore.task import Created, NewTask, ScheduleOptions, Task, TaskOptions
+from taskstore.transport.retry import Flow
 
 from . import outbox
+from .schedules import Schedule
+from .store import AsyncStore, Store
 from .tasks import TaskOperations
 from .workflows import Steps, WorkflowOperations
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
 
-    from typing_extensions import TypeVar, Unpack
-
-    from taskstore.protocol.wire import Seconds
-    from taskstore.task import Created, ScheduleOptions, Task, TaskOptions
-    from taskstore.transport.retry import Flow
-
-    from .schedules import Schedule
-    from .store import AsyncStore, Store
-
-    Result = TypeVar("Result", default=Any)
-else:
-    from typing import TypeVar
-
-    Result = TypeVar("Result")  # A default needs Python 3.13.
-
-
-class TypedQueue(Generic[Payload, Result]):
+class TypedQueue[Payload = Any, Result = Any]:
     """A queue name with a payload type and default task options, shared by producers and workers.
 
     `dump` converts a payload to a JSON value or bytes. `parse` converts it back, and raises if it is invalid.
@@ -42,13 +25,6 @@ class TypedQueue(Generic[Payload, Result]):
     needs it to be picklable. `dump_result` and `parse_result` do the same for results. A pydantic model
     needs neither `dump` nor `dump_result`.
     """
-
-    if not TYPE_CHECKING:
-
-        def __class_getitem__(cls, types: object) -> object:
-            """Default the result type to `Any`. A subclass may have only one parameter."""
-            lacks_result = len(cls.__parameters__) > 1 and not isinstance(types, tuple)
-            return super().__class_getitem__((types, Any) if lacks_result else types)
 
     def __init__(
         self,
@@ -177,7 +153,7 @@ class TypedQueue(Generic[Payload, Result]):
         return self.task(payload, **options)
 
     def _prepare(self, payload: Payload, options: TaskOptions) -> tuple[object, dict[str, Any]]:
-        merged = with_defaults(self.defaults, options)
+        merged: dict[str, Any] = {**self.defaults, **options}
         value = self._dump(payload) if self._dump else payload
         if self.parse:
             # Validate what the worker will get: JSON turns tuples into lists, and keys into strings.

@@ -1,15 +1,9 @@
 """Watches the records under a key prefix."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from taskstore.errors import StoreError
+from taskstore.transport.retry import Flow
 
 from .records import Position, Record, RecordOperations
-
-if TYPE_CHECKING:
-    from taskstore.transport.retry import Flow
 
 WAIT_SECONDS = 30.0
 """Long-poll time of one request."""
@@ -44,6 +38,6 @@ class Watch:
             if changes:
                 return dict(self._records)
         after = yield from RecordOperations.position(self._store, self._prefix)
-        found = yield from RecordOperations.records(self._store, self._prefix, limit=None)
+        found = yield from RecordOperations.records(self._store, self._prefix)
         self._records, self.after = {record.key: record for record in found}, after
         return dict(self._records)

@@ -1,33 +1,28 @@
 """Workflows: chains, fan-out and fan-in, written in the order in which they run."""
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import Any, Literal, TypedDict, Unpack
 from urllib.parse import quote
 
 from taskstore.errors import DuplicateError, StoreError
-from taskstore.protocol.wire import moment
-from taskstore.task import NewTask, Task
+from taskstore.protocol.wire import moment, to_list, to_query
+from taskstore.task import NewTask, Task, TaskOptions
+from taskstore.transport.retry import Flow
 from taskstore.v1 import GET_WORKFLOW_PAGE_SIZE_MAX
 
 from .base import BaseClient, Operation
 from .records import Create, RecordOperations
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from datetime import datetime
-
-    from typing_extensions import Unpack
-
-    from taskstore.task import TaskOptions
-    from taskstore.transport.retry import Flow
-
 STEPS_MAX = 1_000
 """The number of effects that a transaction can have."""
+STEP_FLAGS = ("needs_success", "cleanup", "waits_with")
+"""The fields that make a task a step of a workflow."""
+_SUMMARY_FIELDS = ("id", "state", "status", "failing_step", "failing_error")
 
 
 @dataclass(frozen=True)
@@ -97,36 +92,27 @@ def _with(effect: Create, **fields: Any) -> Create:
 
 def _marked(effects: tuple[Create, ...]) -> tuple[Create, ...]:
     """Flag a first step if no step has a flag, or the store would take the steps for plain dependencies."""
-    flags = "needs_success", "cleanup", "waits_with"
-    if len(effects) == 1 or any(task.body.get(flag) for _, task in effects for flag in flags):
+    if len(effects) == 1 or any(task.body.get(flag) for _, task in effects for flag in STEP_FLAGS):
         return effects
     return (*effects[:-1], _with(effects[-1], needs_success=True))
 
 
-class _WorkflowTuple(NamedTuple):
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Workflow:
+    """A workflow and its retained steps."""
+
     id: str
     """Id of the last step."""
     state: str
     """RUNNING while any step is unfinished. Then DISCARDED or CANCELLED if any step is, or else COMPLETED."""
+    status: str
+    """FAILING, RUNNING, COMPLETED, STUCK, CANCELLED or FAILED."""
+    failing_step: str
+    """Id of a dead-lettered step, or else of a retrying one, if there is one."""
+    failing_error: str
+    """The start of that step's error."""
     steps: list[Task]
     """With their payloads and results. A step comes before those that it waits for."""
-
-
-class Workflow(_WorkflowTuple):
-    """A workflow and its retained steps. As a tuple, it has only `id`, `state` and `steps`."""
-
-    # Tools such as pydantic would take annotated attributes for items of the tuple.
-    status = "UNSPECIFIED"
-    """FAILING, RUNNING, COMPLETED, STUCK, CANCELLED or FAILED. Requires feature level 10."""
-    failing_step = ""
-    """Id of a dead-lettered step, or else of a retrying one, if there is one."""
-    failing_error = ""
-    """The start of that step's error."""
-
-
-def _summary(body: Mapping[str, Any]) -> dict[str, str]:
-    """Return the fields that older stores omit."""
-    return {name: body[name] for name in ("status", "failing_step", "failing_error") if name in body}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,20 +129,27 @@ class ListedWorkflow:
     """Id of a dead-lettered step, if there is one."""
     error: str
     """The start of that step's error."""
-    status: str = "UNSPECIFIED"
+    status: str
     """As in `Workflow`, like the next two."""
-    failing_step: str = ""
-    failing_error: str = ""
+    failing_step: str
+    failing_error: str
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> ListedWorkflow:
         """Parse an item of a listing."""
         return cls(
-            **{name: body[name] for name in ("id", "queue", "state", "failed_step", "error")},
+            **{name: body[name] for name in (*_SUMMARY_FIELDS, "queue", "failed_step", "error")},
             counts={count["state"]: count["steps"] for count in body["counts"]},
             created=moment(body["created_ms"]),
-            **_summary(body),
         )
+
+
+class WorkflowFilter(TypedDict, total=False):
+    """Filters for a list of workflows. An empty value is an error."""
+
+    states: str | Iterable[str]
+    statuses: str | Iterable[str]
+    """Values of `Workflow.status`."""
 
 
 class WorkflowOperations(BaseClient):
@@ -181,59 +174,45 @@ class WorkflowOperations(BaseClient):
         last = effects[0].task
         if exist_ok and not last.has_id:
             raise ValueError("exist_ok needs an explicit id on the last step")
-        yield from self._create_once(effects) if exist_ok else self._write_steps(effects)
-        return last.id
-
-    def _write_steps(self, effects: tuple[Create, ...]) -> Flow[object]:
-        marked = _marked(effects)
         try:
-            return (yield from RecordOperations.write(self, *marked))
-        except StoreError as error:
-            # Stores below feature level 8 reject the flag.
-            if marked is effects or error.reason not in {"FEATURE_NOT_ACTIVE", "INVALID_FIELD"}:
-                raise
-        return (yield from RecordOperations.write(self, *effects))
-
-    def _create_once(self, effects: tuple[Create, ...]) -> Flow[None]:
-        try:
-            yield from self._write_steps(effects)
+            yield from RecordOperations.write(self, *_marked(effects))
         except DuplicateError as error:
             # Any other id is that of a task which holds a step's unique key.
-            if error.facts.get("id") not in {task.id for _, task in effects}:
+            if not exist_ok or error.facts.get("id") not in {task.id for _, task in effects}:
                 raise
+        return last.id
 
     @Operation
     def workflows(
-        self, *, states: str | Iterable[str] = (), statuses: str | Iterable[str] = (), limit: int | None = 100
+        self, *, limit: int | None = None, **filters: Unpack[WorkflowFilter]
     ) -> Flow[list[ListedWorkflow]]:
-        """List up to `limit` workflows, newest first. `statuses`, such as STUCK, needs feature level 10."""
-        query: dict[str, object] = {}
-        for field, given in ("states", states), ("statuses", statuses):
-            if names := given if isinstance(given, str) else ",".join(given):
-                query[field] = names
+        """List the workflows, newest first, up to `limit`."""
+        given: dict[str, Any] = {**filters}
+        query = to_query({name: to_list(names) for name, names in given.items()})
         found = yield from self._paginate("/workflows", query, "workflows", limit)
         return [ListedWorkflow.read(one) for one in found]
 
     @Operation
     def children(self, task_id: str) -> Flow[list[Task]]:
         """Return the steps that a task directly waits for, in their order and with their results."""
-        return (yield from self._workflow(task_id, {"children": "true"})).steps
+        steps, _ = yield from self._steps(task_id, {"children": "true"})
+        return steps
 
     @Operation
     def workflow(self, task_id: str) -> Flow[Workflow]:
         """Return the workflow that a task belongs to."""
-        return (yield from self._workflow(task_id, {}))
+        steps, page = yield from self._steps(task_id, {})
+        return Workflow(**{name: page[name] for name in _SUMMARY_FIELDS}, steps=steps)
 
-    def _workflow(self, task_id: str, query: dict[str, object]) -> Flow[Workflow]:
+    def _steps(self, task_id: str, query: dict[str, object]) -> Flow[tuple[list[Task], Any]]:
+        """Return the steps of all pages, and the last page."""
         steps: list[Task] = []
         query = {**query, "view": "FULL", "page_size": GET_WORKFLOW_PAGE_SIZE_MAX}
         while True:
             page = yield from self._get(f"/workflows/{quote(task_id, safe='')}", query)
             steps += map(Task.read, page["steps"])
             if not page["next_page_token"]:
-                workflow = Workflow(page["id"], page["state"], steps)
-                vars(workflow).update(_summary(page))
-                return workflow
+                return steps, page
             query["page_token"] = page["next_page_token"]
 
     @Operation

@@ -1,11 +1,9 @@
 """The backend: enqueues Django tasks and reads their results."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.backends.base import BaseTaskBackend
@@ -17,17 +15,14 @@ from django.utils.module_loading import import_string
 
 from taskstore.client.store import PRODUCER_DEADLINE_SECONDS, Store
 from taskstore.errors import TaskNotFoundError
-from taskstore.protocol.names import with_defaults
 from taskstore.protocol.queue_names import to_queue_name
+from taskstore.task import Task
 from taskstore.transport.settings import SETTING_NAMES
 
 from .history import History
 
-if TYPE_CHECKING:
-    from taskstore.task import Task
-
 STORE_OPTIONS = SETTING_NAMES | {"deadline"}
-TASK_OPTIONS = frozenset({"max_attempts", "attempts_max", "lease"})
+TASK_OPTIONS = frozenset({"max_attempts", "lease"})
 PRIORITY_FLOORS = (100, 50, 10, 1, 0, -9, -24, -49, -99)
 """The lowest Django priority of each store level from 0 (highest) to 8. The default has a level to itself."""
 ID_BYTES_MAX = 128
@@ -72,12 +67,11 @@ class Backend(BaseTaskBackend):
         """Create a task. It is not read back, so the `Create` permission is enough."""
         self.validate_task(task)
         payload = {**describe_task(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
-        options = with_defaults(
-            {"max_attempts": 1}, {name: self.options[name] for name in TASK_OPTIONS & self.options.keys()}
-        )
+        given = {name: self.options[name] for name in TASK_OPTIONS & self.options.keys()}
+        options = {"max_attempts": 1, **given}
         if task.run_after is not None:
             options["not_before"] = task.run_after
-        enqueued = datetime.now(timezone.utc)
+        enqueued = datetime.now(UTC)
         created = self.store.create(
             to_queue_name(task.queue_name), payload, priority=_priority(task.priority), **options
         )

@@ -1,13 +1,10 @@
 """When and where a task has run, which Django reports but the store does not track."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-if TYPE_CHECKING:
-    from taskstore.task import Task
+from taskstore.task import Task
 
 WORKERS_MAX = 40
 """Keeps the history within the size limit of a task's progress."""
@@ -25,12 +22,13 @@ class History(NamedTuple):
         """Return a task's history. It is empty if no worker has recorded one."""
         try:
             fields = stored.result if stored.state == "COMPLETED" else json.loads(stored.progress)
+            # The stored result of a task may name only its last attempt.
             first = fields.get("first_started", fields["started"])
             workers = fields.get("workers") or [fields["worker"]]
             return cls(
                 datetime.fromisoformat(first), datetime.fromisoformat(fields["started"]), tuple(workers)
             )
-        except (AttributeError, KeyError, TypeError, ValueError):
+        except AttributeError, KeyError, TypeError, ValueError:
             return cls()
 
     def with_attempt(self, attempt: int, started: datetime, worker: str) -> History:

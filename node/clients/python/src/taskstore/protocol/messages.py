@@ -1,20 +1,12 @@
 """Generated from the `.proto` files by `cargo xtask generate`. Do not edit."""
 
-from __future__ import annotations
-
 from base64 import b64decode
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypedDict
+from datetime import datetime
+from typing import Any, Self, TypedDict
 
 from .wire import FailedAttempt, Seconds, decode, failed_attempts, moment
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from datetime import datetime
-
-    from typing_extensions import Self
-
-    from .names import DEPRECATED, Deprecated
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -27,12 +19,10 @@ class ScheduleOptions(TypedDict, total=False):
     priority: int
     """Priority: lower values are claimed first. At most 9."""
     lease: Seconds
-    """Lease duration; 0 means the default of 30 s. 0, or 100 to 86,400,000 ms."""
+    """Lease duration; unset means the default of 30 s. 100 to 86,400,000 ms."""
     max_attempts: int
-    """Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40,
-    over about 28 hours). At most 1,000."""
-    attempts_max: int
-    """Deprecated: use `max_attempts`."""
+    """Maximum attempts before the task is dead-lettered; unset means the queue's setting (by default
+    40, over about 28 hours). At most 1,000."""
     unique_key: str
     """Deduplication key: if a task with this key is already waiting in the queue, nothing is created
     and the response has that task's id. At most 128 bytes, no control characters."""
@@ -47,9 +37,8 @@ class ScheduleOptions(TypedDict, total=False):
     """Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at
     most 128 bytes, no control characters."""
     timeout: Seconds
-    """Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout."""
-    run_max: Seconds
-    """Deprecated: use `timeout`."""
+    """Timeout: an attempt that runs longer fails, even if its lease is extended; unset means no
+    timeout."""
 
 
 class TaskOptions(ScheduleOptions, total=False):
@@ -58,20 +47,14 @@ class TaskOptions(ScheduleOptions, total=False):
     id: str
     """Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a
     new UUIDv7."""
-    delay: Seconds
-    """How long the task waits before it can run."""
     not_before: datetime
-    """Time until which the task is delayed. An alternative to `delay`."""
-    start: datetime | Seconds
-    """Deprecated: use `delay` or `not_before`."""
+    """Time until which the task is delayed; unset means no delay."""
     parent: str
     """Dependency: the id of a task that waits until this task and its other children have finished.
     The parent must already be pending, or come earlier in the same request."""
     expires: datetime | Seconds
     """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
     means never."""
-    start_by: datetime | Seconds
-    """Deprecated: use `expires`."""
     needs_success: bool
     """Run only if all children complete. Otherwise the task is cancelled, until the child that failed
     is retried."""
@@ -81,107 +64,73 @@ class TaskOptions(ScheduleOptions, total=False):
     waits_with: str
     """Fan-out: the id of a parallel step of the same workflow, whose children this task also waits
     for. That step must come earlier in the same transaction, and its children later."""
+    delay: Seconds
+    """Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes
+    not_before. At most 3,650 days."""
 
 
-class QueueRules(TypedDict, total=False):
-    """Queue settings. 0 selects the default."""
+class QueueSettings(TypedDict, total=False):
+    """Queue settings. None selects the default."""
 
-    max_attempts: int
+    max_attempts: int | None
     """Maximum attempts before a task is dead-lettered, for new tasks that don't set their own.
     Defaults to 40. At most 1,000."""
-    attempts_max: int
-    """Deprecated: use `max_attempts`."""
-    max_lease_expirations: int
+    max_lease_expirations: int | None
     """Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's
     maximum attempts if that is higher. At most 1,000."""
-    crashes_max: int
-    """Deprecated: use `max_lease_expirations`."""
-    backoff_initial: Seconds
+    backoff_initial: Seconds | None
     """Initial backoff: the delay after the first failure, doubled after each further one. Defaults to
     1 second. At most 3,650 days."""
-    retry_first: Seconds
-    """Deprecated: use `backoff_initial`."""
-    backoff_max: Seconds
+    backoff_max: Seconds | None
     """Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days."""
-    retry_max: Seconds
-    """Deprecated: use `backoff_max`."""
-    max_concurrency: int
+    max_concurrency: int | None
     """Concurrency limit: the maximum number of running tasks, across all workers."""
-    running_max: int
-    """Deprecated: use `max_concurrency`."""
-    max_group_concurrency: int
+    max_group_concurrency: int | None
     """Concurrency limit per group: the maximum number of running tasks in each group."""
-    group_running_max: int
-    """Deprecated: use `max_group_concurrency`."""
-    rate_limit: int
+    rate_limit: int | None
     """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
     1,000,000."""
-    starts_max: int
-    """Deprecated: use `rate_limit`."""
-    rate_period: Seconds
+    rate_period: Seconds | None
     """Rate limit period. Defaults to 1 second. At most 1 day."""
-    starts_per: Seconds
-    """Deprecated: use `rate_period`."""
-    retention: Seconds
+    retention: Seconds | None
     """Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes
     them sooner. At most 90 days."""
-    keep: Seconds
-    """Deprecated: use `retention`."""
-    retention_count: int
+    retention_count: int | None
     """Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
     maximum. At most 1,000,000."""
-    keep_tasks: int
-    """Deprecated: use `retention_count`."""
     ordered: bool
     """FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its
     group until it finishes. Can be changed only while the queue has no unfinished tasks."""
-    max_length: int
+    max_length: int | None
     """Queue length limit: the maximum number of unfinished tasks, including running ones. A create
     that would exceed it is rejected with QUEUE_FULL; retries and redrives never are."""
-    max_bytes: int
+    max_bytes: int | None
     """Queue size limit: the maximum total payload size of the unfinished tasks. A create that would
     exceed it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does."""
-    group_rate_limit: int
+    group_rate_limit: int | None
     """Rate limit per group: the maximum number of attempts that each group starts per period, in a
     sliding window. At most 1,000,000."""
-    group_starts_max: int
-    """Deprecated: use `group_rate_limit`."""
-    group_rate_period: Seconds
+    group_rate_period: Seconds | None
     """Period of the rate limit per group. Defaults to 1 second. At most 1 day."""
-    group_starts_per: Seconds
-    """Deprecated: use `group_rate_period`."""
     keep_payloads: bool
     """Keep the payloads of tasks that complete from now on, so that they can be searched and run
     again. They take only spare storage, and are the first history to be evicted."""
 
 
-class GroupLimits(TypedDict, total=False):
-    """The limits of one group. 0 selects the queue's setting."""
+class GroupSettings(TypedDict, total=False):
+    """The settings of one group. None selects the queue's setting."""
 
-    max_concurrency: int
+    max_concurrency: int | None
     """Concurrency limit: the maximum number of running tasks. A FIFO group always runs one."""
-    running_max: int
-    """Deprecated: use `max_concurrency`."""
-    rate_limit: int
+    rate_limit: int | None
     """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
     1,000,000."""
-    starts_max: int
-    """Deprecated: use `rate_limit`."""
-    rate_period: Seconds
+    rate_period: Seconds | None
     """Rate limit period. Requires a rate limit. Defaults to the queue's period per group, or else to 1
     second. At most 1 day."""
-    starts_per: Seconds
-    """Deprecated: use `rate_period`."""
 
 
-class _AddedStats(TypedDict, total=False):
-    """Keys that are always returned, but that a literal may omit."""
-
-    lease_expirations_total: int
-    """Lease expirations."""
-
-
-class QueueStats(_AddedStats):
+class QueueStats(TypedDict):
     """A queue's task counts by state, and its totals since it was created."""
 
     scheduled: int
@@ -197,8 +146,8 @@ class QueueStats(_AddedStats):
     completed_total: int
     failed_total: int
     """Failed attempts."""
-    abandoned_total: int
-    """Deprecated: use `lease_expirations_total`."""
+    lease_expirations_total: int
+    """Lease expirations."""
     discarded_total: int
     payload_bytes: int
     oldest_available_ms: int
@@ -224,24 +173,14 @@ class TaskFields:
     """Time until which the task is delayed."""
     lease: float = 0.0
     """Lease duration."""
-    if TYPE_CHECKING:
-        max_attempts: int = 0
-        """Maximum attempts before the task is dead-lettered."""
-        attempts_max: Deprecated[int] = DEPRECATED
-        """Deprecated: use `max_attempts`."""
-    else:
-        attempts_max: int = 0
+    max_attempts: int = 0
+    """Maximum attempts before the task is dead-lettered."""
     state: str = ""
     """Current state. DISCARDED is the dead-letter state."""
     attempts: int = 0
     """Number of failed attempts, plus the one that is running or has succeeded."""
-    if TYPE_CHECKING:
-        lease_expirations: int = 0
-        """Number of lease expirations."""
-        abandonments: Deprecated[int] = DEPRECATED
-        """Deprecated: use `lease_expirations`."""
-    else:
-        abandonments: int = 0
+    lease_expirations: int = 0
+    """Number of lease expirations."""
     created: datetime | None = None
     """Time at which the task was created."""
     finished: datetime | None = None
@@ -273,21 +212,11 @@ class TaskFields:
     progress: str = ""
     """Last reported progress. The next attempt receives it, and can resume from there."""
     labels: list[str] = field(default_factory=list)
-    if TYPE_CHECKING:
-        timeout: float = 0.0
-        """Timeout of each attempt; 0 means no timeout."""
-        run_max: Deprecated[float] = DEPRECATED
-        """Deprecated: use `timeout`."""
-    else:
-        run_max: float = 0.0
-    if TYPE_CHECKING:
-        expires: datetime | None = None
-        """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
-        means never."""
-        start_by: Deprecated[datetime | None] = DEPRECATED
-        """Deprecated: use `expires`."""
-    else:
-        start_by: datetime | None = None
+    timeout: float = 0.0
+    """Timeout of each attempt; 0 means no timeout."""
+    expires: datetime | None = None
+    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
+    means never."""
     needs_success: bool = False
     """Whether the task runs only if all its children complete."""
     started: datetime | None = None
@@ -324,10 +253,10 @@ class TaskFields:
             priority=get("priority", 0),
             not_before=moment(get("not_before_ms", 0)),
             lease=get("lease_ms", 0) / 1_000,
-            attempts_max=get("attempts_max", 0),
+            max_attempts=get("max_attempts", 0),
             state=get("state", ""),
             attempts=get("attempts", 0),
-            abandonments=get("abandonments", 0),
+            lease_expirations=get("lease_expirations", 0),
             created=moment(get("created_ms", 0)),
             finished=moment(get("finished_ms", 0)),
             lease_token=int(get("lease_token", 0)),
@@ -345,8 +274,8 @@ class TaskFields:
             worker=get("worker", ""),
             progress=get("progress", ""),
             labels=get("labels", []),
-            run_max=get("run_ms_max", 0) / 1_000,
-            start_by=moment(get("start_by_ms", 0)),
+            timeout=get("timeout_ms", 0) / 1_000,
+            expires=moment(get("expires_ms", 0)),
             needs_success=get("needs_success", False),
             started=moment(get("started_ms", 0)),
             last_worker=get("last_worker", ""),

@@ -1,7 +1,5 @@
 """Maps Celery and Django queue names to valid TaskStore queue names."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from functools import lru_cache

@@ -3,10 +3,7 @@
 A new task carries the current trace context, and each attempt is a span in that trace.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
 
 try:
     from opentelemetry import trace
@@ -18,11 +15,9 @@ else:
     HAS_OPENTELEMETRY = True
     PROPAGATOR = TraceContextTextMapPropagator()
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from collections.abc import Iterator
 
-    from taskstore.errors import StoreError
-    from taskstore.task import Task
+lazy from taskstore.task import Task
 
 TRACE_FIELDS = ("traceparent", "tracestate")
 
@@ -33,19 +28,6 @@ def current_trace_fields() -> dict[str, str]:
     if HAS_OPENTELEMETRY:
         PROPAGATOR.inject(fields)
     return fields
-
-
-def may_be_trace_rejection(error: StoreError) -> bool:
-    """Return whether the error may come from a store without tracing (below feature level 5)."""
-    is_unknown = error.reason == "INVALID_FIELD" and any(name in error.detail for name in TRACE_FIELDS)
-    return is_unknown or error.reason == "FEATURE_NOT_ACTIVE"
-
-
-def without_trace(body: Any) -> Any:
-    """Return a request body without trace fields. Payloads are Base64, so they are unaffected."""
-    if isinstance(body, dict):
-        return {name: without_trace(value) for name, value in body.items() if name not in TRACE_FIELDS}
-    return [without_trace(item) for item in body] if isinstance(body, list) else body
 
 
 @contextmanager

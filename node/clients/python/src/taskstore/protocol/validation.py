@@ -1,18 +1,15 @@
 """Checks a new task against the store's limits, for callers that get no response from a store."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from taskstore import clock, v1
 from taskstore.errors import StoreError, error_for
 
 from .queue_names import NAME_MAX, to_queue_name
 from .tracing import TRACE_FIELDS
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from .wire import with_start_time
 
 ID_BYTES_MAX = 128
 LEASE_MS_MIN = 100
@@ -29,8 +26,9 @@ TEXT_BYTES_MAX = {
 NUMBERS_MAX = {
     "priority": v1.NEW_TASK_PRIORITY_MAX,
     "lease_ms": v1.NEW_TASK_LEASE_MS_MAX,
-    "attempts_max": v1.NEW_TASK_ATTEMPTS_MAX,
-    **dict.fromkeys(("not_before_ms", "run_ms_max", "start_by_ms"), 2**64 - 1),
+    "delay_ms": v1.NEW_TASK_DELAY_MS_MAX,
+    "max_attempts": v1.NEW_TASK_ATTEMPTS_MAX,
+    **dict.fromkeys(("not_before_ms", "timeout_ms", "expires_ms"), 2**64 - 1),
 }
 
 
@@ -53,11 +51,13 @@ def check_task(queue: str, body: Mapping[str, Any], payload_bytes: int) -> None:
         raise invalid("unique_key", "is required with unique_running or replace")
     if body.get("cleanup") and body.get("needs_success"):
         raise invalid("cleanup", "must not be combined with needs_success")
-    for field in v1.STARTS.values():
+    for field in v1.TIMESTAMPS.values():
         if body.get(field, 0) > clock.time_ns() // 1_000_000 + DAYS_AHEAD_MAX * 86_400_000:
             raise invalid(field, f"must be at most {DAYS_AHEAD_MAX} days ahead")
-    if 0 < body.get("start_by_ms", 0) < body.get("not_before_ms", 0):
-        raise invalid("start_by_ms", "must not be before not_before_ms")
+    if 0 < body.get("expires_ms", 0) < with_start_time(body).get("not_before_ms", 0):
+        raise invalid(
+            "expires_ms", f"must not be before {'delay_ms' if body.get('delay_ms') else 'not_before_ms'}"
+        )
 
 
 def _check_field(field: str, value: object) -> None:
@@ -84,11 +84,11 @@ def _check_field(field: str, value: object) -> None:
         raise invalid(field, "must be true or false")
 
 
-def _check_text(field: str, value: object, bytes_max: int) -> None:
+def _check_text(field: str, value: object, max_bytes: int) -> None:
     if not isinstance(value, str) or re.search(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", value):
         raise invalid(field, "must be UTF-8 text without control characters")
-    if len(value.encode()) > bytes_max:
-        raise invalid(field, f"must be at most {bytes_max} bytes")
+    if len(value.encode()) > max_bytes:
+        raise invalid(field, f"must be at most {max_bytes} bytes")
 
 
 def _check_size(field: str, size: int, limit: int, unit: str = "bytes") -> None:

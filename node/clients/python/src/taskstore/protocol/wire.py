@@ -1,21 +1,15 @@
 """Converts Python values to and from the wire: payloads are bytes, times are milliseconds."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import json
 import os
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Any, NamedTuple
 
 from taskstore import clock
-from taskstore.v1 import LENGTHS, STARTS
-
-from .names import to_earlier_names
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from taskstore.v1 import DURATIONS, TIMESTAMPS
 
 JSON_TYPE = "application/json"
 BINARY_TYPES = (bytes, bytearray, memoryview)
@@ -24,7 +18,7 @@ _to_json, _to_ascii = (
     for is_ascii in (False, True)
 )
 
-Seconds: TypeAlias = float | timedelta
+type Seconds = float | timedelta
 
 
 class FailedAttempt(NamedTuple):
@@ -55,9 +49,6 @@ def _encode_json(value: object) -> bytes:
     except UnicodeEncodeError:
         # File names can contain lone surrogates, which only JSON escapes can represent.
         return _to_ascii(value).encode()
-
-
-encode_result = encode
 
 
 def _to_plain(value: Any, *, is_ours: bool) -> object:
@@ -109,24 +100,81 @@ def milliseconds(length: Seconds) -> int:
     return round(seconds * 1_000)
 
 
+def lifetime_ms(length: Seconds | None) -> int:
+    """Convert a TTL or pause. The store takes 0 to mean forever, so one that has run out lasts 1 ms."""
+    return 0 if length is None else max(milliseconds(length), 1)
+
+
+def lease_ms(length: Seconds | None) -> int:
+    """Convert a lease duration. None selects the default."""
+    return 0 if length is None else positive("lease", milliseconds(length))
+
+
+def positive(name: str, value: int) -> int:
+    """Reject a given 0, which the store would take to mean the default or no limit."""
+    if value <= 0:
+        raise ValueError(f"{name} must be greater than 0; omit it for the default")
+    return value
+
+
 def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert keyword options to request fields."""
-    fields = to_earlier_names(options)
-    for name in list(fields):
-        if name in LENGTHS:
-            fields[LENGTHS[name]] = milliseconds(fields.pop(name))
-        elif name in STARTS:
-            fields[STARTS[name]] = unix_ms(fields.pop(name))
+    """Convert keyword options to request fields. None stays None."""
+    fields = dict(options)
+    for name, value in options.items():
+        if name in DURATIONS:
+            fields[DURATIONS[name]] = None if fields.pop(name) is None else milliseconds(value)
+        elif name in TIMESTAMPS:
+            fields[TIMESTAMPS[name]] = None if fields.pop(name) is None else unix_ms(value)
+    return fields
+
+
+def to_task_fields(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert task options to request fields."""
+    fields = to_fields({name: value for name, value in options.items() if value is not None})
+    if "delay_ms" in fields:
+        if "not_before_ms" in fields:
+            raise TypeError("give only one of delay and not_before")
+        fields["delay_ms"] = max(fields["delay_ms"], 0)
+    for field in "max_attempts", "timeout_ms", "lease_ms", "expires_ms":
+        if isinstance(fields.get(field), int):
+            positive(field.removesuffix("_ms"), fields[field])
     return fields
 
 
 def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert response fields to keyword options, with their earlier names and with durations in seconds."""
+    """Convert response fields to keyword options, with durations in seconds."""
     options = dict(fields)
-    for name, field in LENGTHS.items():
+    for name, field in DURATIONS.items():
         if field in fields:
             options[name] = options.pop(field) / 1_000
     return options
+
+
+def to_settings(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert the settings in a response to keyword options. A limit that is not set becomes None."""
+    options = to_options(fields)
+    return {name: value if isinstance(value, bool) else value or None for name, value in options.items()}
+
+
+def with_start_time(task: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace a new task's delay with the time at which it ends, as the store would."""
+    fields = dict(task)
+    if delay_ms := fields.pop("delay_ms", 0):
+        fields["not_before_ms"] = unix_ms(delay_ms / 1_000)
+    return fields
+
+
+def to_query(filters: Mapping[str, Any]) -> dict[str, object]:
+    """Convert filter fields to query parameters. An empty one stays, so that the store rejects it."""
+    query = {name: value or "" for name, value in filters.items()}
+    return {name: ",".join(value) if isinstance(value, list) else value for name, value in query.items()}
+
+
+def to_list(given: str | Iterable[str]) -> list[str]:
+    """Convert one name or several to a list. Any empty value becomes an empty list."""
+    if not given:
+        return []
+    return [given] if isinstance(given, str) else list(given)
 
 
 def deadline_after(wait: Seconds | None) -> float:
@@ -143,7 +191,7 @@ def unix_ms(when: datetime | Seconds) -> int:
 
 def moment(ms: int) -> datetime | None:
     """Convert Unix milliseconds to a datetime, and 0 to None."""
-    return datetime.fromtimestamp(ms / 1_000, timezone.utc) if ms else None
+    return datetime.fromtimestamp(ms / 1_000, UTC) if ms else None
 
 
 def failed_attempts(errors: list[Any]) -> list[FailedAttempt]:
@@ -152,7 +200,10 @@ def failed_attempts(errors: list[Any]) -> list[FailedAttempt]:
 
 
 def new_id() -> str:
-    """Return a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it."""
+    """Return a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it.
+
+    `uuid.uuid7` would read a clock that a test may have frozen.
+    """
     bits = clock.time_ns() // 1_000_000 << 80 | int.from_bytes(os.urandom(10), "big")
     bits = bits & ~(0xF << 76) | 0x7 << 76  # version
     bits = bits & ~(0x3 << 62) | 0x2 << 62  # variant

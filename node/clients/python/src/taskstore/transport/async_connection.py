@@ -1,10 +1,8 @@
 """Connections for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from urllib.parse import urlsplit
 
 from taskstore import clock
@@ -14,10 +12,8 @@ from .connection import CONNECT_SECONDS, no_response, queue_timeout
 from .http1 import ParsedResponse, Parser, encode_request, parse_response
 from .pool import IdlePool
 from .retry import Attempt, NoResponse, Overdue, Response, Retrier, TransportFailure
+from .settings import Settings
 from .slots import LANES, Slots
-
-if TYPE_CHECKING:
-    from .settings import Settings
 
 HAPPY_EYEBALLS_SECONDS = 0.25
 """Delay before the member's next IP address is tried in parallel."""
@@ -56,7 +52,7 @@ class AsyncConnection(asyncio.Protocol):
         seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - clock.monotonic())
         try:
             return (await asyncio.wait_for(opening, seconds))[1]
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise TimeoutError(f"connection to {attempt.member} timed out") from None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:

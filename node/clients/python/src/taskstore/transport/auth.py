@@ -1,7 +1,5 @@
 """Bearer token authentication. Kubernetes mounts the token file and rotates it."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from functools import lru_cache
@@ -10,14 +8,10 @@ from urllib.parse import urlsplit
 
 from taskstore.errors import error_for
 
-DEFAULT_PATH = "/var/run/secrets/taskstore/token"
-"""Where the operator mounts the token in sidecar mode."""
 
-
-def auth_header(file: str | None, url: str) -> dict[str, str]:
+def auth_header(name: str | None, url: str) -> dict[str, str]:
     """Return the authorization header, if there is a token. It is sent only over TLS or loopback."""
-    name = file or DEFAULT_PATH
-    if not _is_secure(url) or not os.access(name, os.R_OK):
+    if not name or not _is_secure(url) or not os.access(name, os.R_OK):
         return {}
     try:
         found = os.stat(name)  # noqa: PTH116  `Path` is five times slower, on every request.
@@ -34,7 +28,7 @@ def auth_header(file: str | None, url: str) -> dict[str, str]:
 @lru_cache(maxsize=16)
 def _read(name: str, *_version: int) -> str:
     """Read the file. The version is only part of the cache key."""
-    return Path(name).read_text(encoding="utf-8").strip()
+    return Path(name).read_text(encoding="utf-8-sig", errors="replace").strip()
 
 
 @lru_cache(maxsize=64)

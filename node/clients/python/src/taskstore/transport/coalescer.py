@@ -7,31 +7,25 @@ linearizable. Batches have a thread or task of their own, so that cancelling a c
 The calls of an overdue batch continue alone too, and fall back on its late response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
+from collections.abc import Callable, Coroutine
 from enum import Enum, auto
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from taskstore import clock
 from taskstore.errors import OutcomeUnknownError, StoreError
 from taskstore.v1 import WRITE_BATCH_WRITES_MAX
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from .retry import Flow, Request, Retrier
+from .retry import Flow, Request, Retrier
 
 DIRECT_MAX = 4
 """With more concurrent calls than this, the others are batched."""
 SHARED_BYTES_MAX = 16 << 10
 """A larger call goes alone, so that it delays no other."""
-UNSUPPORTED_SECONDS = 60.0
-"""How long calls go alone after the store did not know a batch route. It may be upgraded."""
 
 
 class BatchKind(Enum):
@@ -86,7 +80,6 @@ class Coalescer:
         self._kind = kind
         self._retrier = retrier
         self._active: set[object] = set()
-        self._unsupported_until = 0.0
         self._lock = threading.Lock()
         # The calls of the running sender, if there is one. The batch in flight comes first.
         self._queue: deque[Call] | None = None
@@ -97,11 +90,7 @@ class Coalescer:
         call = Call(self, request)
         try:
             self._active.add(call)
-            if (
-                len(self._active) > DIRECT_MAX
-                and call.start >= self._unsupported_until
-                and len(request.encode(0)[1] or b"") <= SHARED_BYTES_MAX
-            ):
+            if len(self._active) > DIRECT_MAX and len(request.encode(0)[1] or b"") <= SHARED_BYTES_MAX:
                 yield call
                 if call.response is not None:
                     return call.response
@@ -189,8 +178,6 @@ class Coalescer:
         try:
             self._kind.split((yield from self._retrier.send(request)), calls)
         except StoreError as error:
-            if error.reason == "PATH_NOT_FOUND":
-                self._unsupported_until = clock.monotonic() + UNSUPPORTED_SECONDS
             for call in calls:
                 call.in_doubt = isinstance(error, OutcomeUnknownError)
             return False

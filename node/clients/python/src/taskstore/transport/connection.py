@@ -1,15 +1,13 @@
 """Blocking connections. The deadline covers every step, including DNS and TLS."""
 
-from __future__ import annotations
-
 import math
 import os
 import select
 import socket
 import ssl
 import threading
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from taskstore import clock
@@ -18,12 +16,8 @@ from .coalescer import BatchKind, Coalescer
 from .http1 import ParsedResponse, Parser, encode_request, parse_response
 from .pool import IdlePool
 from .retry import Attempt, NoResponse, Overdue, Response, Retrier, TransportFailure
+from .settings import Settings
 from .slots import LANES, Slots
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from .settings import Settings
 
 CONNECT_SECONDS = 2.0
 """Connect timeout for each IP address."""

@@ -1,18 +1,12 @@
 """Encodes HTTP/1.1 requests and parses responses, without any I/O."""
 
-from __future__ import annotations
-
+from collections.abc import Generator, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from types import MappingProxyType
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from .retry import Attempt, Response
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
-T = TypeVar("T")
 
 HEAD_BYTES_MAX = 64 << 10
 """Limit for the response head, and for each chunk size line."""
@@ -20,7 +14,7 @@ INFORMATIONAL = range(100, 200)
 """Interim responses, which precede the final one."""
 WITHOUT_BODY = frozenset({204, 304})
 
-Parser: TypeAlias = "Generator[None, bytes, T]"
+type Parser[T] = Generator[None, bytes, T]
 """Receives bytes as they arrive. Empty bytes mean EOF."""
 
 

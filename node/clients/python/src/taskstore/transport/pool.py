@@ -1,16 +1,12 @@
 """The pool of idle connections, and the queue for new ones."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict, deque
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Generic, Protocol, TypeVar
+from typing import Protocol
 
 from taskstore import clock
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 IDLE_SECONDS = 5.0
 IDLE_MAX = 100
@@ -31,10 +27,7 @@ class Closable(Protocol):
         """Close the connection."""
 
 
-C = TypeVar("C", bound=Closable)
-
-
-class IdlePool(Generic[C]):
+class IdlePool[C: Closable]:
     """Idle connections by member, reused in LIFO order."""
 
     def __init__(self) -> None:

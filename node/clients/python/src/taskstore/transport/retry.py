@@ -10,8 +10,6 @@ A client cannot tell a dead member from a slow one. So it resends a small reques
 attempt open, and falls back on its response.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math
@@ -23,25 +21,32 @@ from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from taskstore import clock
-from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, UnavailableError, error_for
+from taskstore.errors import (
+    ApiVersionError,
+    NotAllowedError,
+    OutcomeUnknownError,
+    StoreError,
+    UnavailableError,
+    error_for,
+)
 from taskstore.protocol.wire import new_id
 from taskstore.task import FINISHED
 
 from .auth import auth_header
 from .slots import CALLS, CLAIMS, PROBES, READS, RENEWALS, TRANSACTIONS, Lane, SlotRequest
+lazy from .coalescer import Call
 
-if TYPE_CHECKING:
-    from .coalescer import Call
-
-T = TypeVar("T")
 log = logging.getLogger("taskstore")
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
 from_json = json.JSONDecoder().decode
 
+VERSION_QUERY = {"api_version": 2}
+"""Makes a store with other field names reject the request, so that neither side misreads the other."""
+_VERSION_SUFFIX = f"?{urlencode(VERSION_QUERY)}"
 INCARNATION_HEADER = "taskstore-incarnation"
 SUCCESSFUL = range(200, 300)
 NOT_SERVING = frozenset({HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE})
@@ -124,7 +129,8 @@ class Request(NamedTuple):
         if self.body is None:
             # Frequent polls of a task must not each fetch its payload.
             view = {"view": "BASIC"} if is_shortened else {}
-            return f"{self.path}?{urlencode({**(self.query or {}), **wait_ms, **view})}", None
+            query = {**VERSION_QUERY, **(self.query or {}), **wait_ms, **view}
+            return f"{self.path}?{urlencode(query)}", None
         text = to_json({**self.body, **wait_ms} if wait_ms else self.body)
         try:
             content = text.encode()
@@ -135,7 +141,7 @@ class Request(NamedTuple):
         if len(content) > REQUEST_BYTES_MAX:
             detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
             raise error_for("TOO_LARGE", detail)
-        return self.path, content
+        return self.path + _VERSION_SUFFIX, content
 
 
 class Attempt(NamedTuple):
@@ -222,7 +228,7 @@ class Disconnect(NamedTuple):
     member: str
 
 
-Flow: TypeAlias = Generator["SlotRequest | Attempt | Overdue | Disconnect | Call | float", Any, T]
+type Flow[T] = Generator[SlotRequest | Attempt | Overdue | Disconnect | Call | float, Any, T]
 """An operation, which yields steps and receives their outcomes.
 
 - A `SlotRequest` receives the longest poll allowed, or None if it times out.
@@ -259,7 +265,7 @@ class RequestFailure:
             and not self.is_from_proxy
             # A delayed attempt can arrive once there is room.
             and self.error.reason not in {"DISK_HIGH_WATER", "QUEUE_FULL"}
-            and not isinstance(self.error, NotAllowedError)
+            and not isinstance(self.error, ApiVersionError | NotAllowedError)
         )
 
     @classmethod
@@ -294,7 +300,7 @@ def _parse_problem(response: Response) -> tuple[str, str, dict[str, object]]:
         standard = ("type", "title", "status", "detail", "reason")
         facts = {name: value for name, value in body.items() if name not in standard}
         return body["reason"], body["detail"], facts
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return "", response.content[:200].decode(errors="replace"), {}
 
 
@@ -456,8 +462,7 @@ class Retrier:
                 token_reloaded = True
                 continue
             may_have_applied |= request.mutates and failure.may_have_applied
-            if failure.decision is RetryDecision.FAIL_OVER:
-                self._fail_over(member)
+            yield from self._choose_member(member, failure)
             backoff = backoff or Backoff(len(self._urls))
             pause = backoff.after(failure, len(content or b""))
             now = clock.monotonic()
@@ -491,13 +496,20 @@ class Retrier:
         self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
         return _decode(request, received, in_doubt=in_doubt)
 
+    def _choose_member(self, member: int, failure: RequestFailure) -> Flow[None]:
+        """Choose the member for the next attempt or call, after this one has failed."""
+        if failure.decision is RetryDecision.FAIL_OVER:
+            self._fail_over(member)
+        elif isinstance(failure.error, ApiVersionError):
+            yield from self._leave(member)  # Another member may have been upgraded.
+
     def _fail_over(self, member: int) -> None:
         """Move to the next member, unless a concurrent request already has."""
         if self._current == member:
             self._current = (member + 1) % len(self._urls)
 
     def _leave(self, member: int) -> Flow[None]:
-        """Move away from a member that a follower read has found unhealthy."""
+        """Move away from a member that is unhealthy, or that serves another version of the API."""
         now = clock.monotonic()
         if now >= self._next_move:
             self._next_move = now + MOVE_INTERVAL_SECONDS
@@ -510,8 +522,7 @@ class Retrier:
         The incarnation (the cluster's epoch) makes a member from an earlier one reject the request instead of
         serving stale data.
         """
-        # Without `prefer`, a full store responds to a batch with item errors, which have no facts.
-        headers = {"content-type": "application/json", "prefer": "handling=strict"}
+        headers = {"content-type": "application/json"}
         if self._incarnation:
             headers[INCARNATION_HEADER] = str(self._incarnation)
         try:

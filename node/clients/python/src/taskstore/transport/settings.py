@@ -1,7 +1,5 @@
 """Connection settings: endpoints, namespace, TLS and credentials."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from dataclasses import dataclass, fields
@@ -9,12 +7,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from .credentials import with_mounted
+
 DEFAULT_PORT = 7400
 
 
 @dataclass(frozen=True, kw_only=True)
 class Settings:
-    """How to connect to a store. Defaults come from the same environment variables as for the CLI."""
+    """How to connect to a store. Defaults come from the environment, and then from the mounted Secret."""
 
     endpoints: str | tuple[str, ...] = "localhost:7400"
     """Client endpoints as host:port. Requests fail over in this order."""
@@ -32,9 +32,18 @@ class Settings:
     @classmethod
     def find(cls, **given: Any) -> Settings:
         """Merge the arguments with the environment: `TASKSTORE_ENDPOINTS` for `endpoints`, and so on."""
-        known = {field.name: os.environ.get(f"TASKSTORE_{field.name.upper()}") for field in fields(cls)}
-        chosen = {name: given[name] if given.get(name) is not None else known[name] for name in known}
-        settings = cls(**{name: value for name, value in chosen.items() if value})
+        chosen = {}
+        for field in fields(cls):
+            source, value = field.name, given.get(field.name)
+            if value is None:
+                source = f"TASKSTORE_{field.name.upper()}"
+                value = os.environ.get(source)
+            if value:
+                chosen[field.name] = value
+            elif value is not None and field.default is not None:
+                # An unset template variable must not select another store or tenant.
+                raise ValueError(f"{source} must not be empty; omit it for the default")
+        settings = cls(**with_mounted(chosen))
         settings.check()
         return settings
 
@@ -74,7 +83,7 @@ class Settings:
             if not Path(name).is_file():
                 raise FileNotFoundError(f"there is no file {name}")
         context = ssl.create_default_context(cafile=self.ca_file)
-        # Python 3.13 and later reject CAs without extensions that many private CAs lack.
+        # Strict verification requires extensions that many private CAs lack.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.set_alpn_protocols(["http/1.1"])
         if self.certificate_file:

@@ -4,20 +4,14 @@ Each kind of request has its own lane of slots, so that waits cannot block other
 than half full, its long polls are shortened and repeated, so that every queued wait gets a turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import threading
 from collections import OrderedDict
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from taskstore import clock
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-T = TypeVar("T")
 
 
 class Lane(NamedTuple):
@@ -67,7 +61,7 @@ class Slots:
         self._held: set[Callable[[], None]] = set()
         self._queued: OrderedDict[Callable[[], None], None] = OrderedDict()
 
-    def run(self, end: float, send: Callable[[float], T]) -> T | None:
+    def run[T](self, end: float, send: Callable[[float], T]) -> T | None:
         """Call `send` in a slot, with the longest poll that it may make. Return None if `end` comes first."""
         granted = threading.Lock()
         granted.acquire()
@@ -79,7 +73,7 @@ class Slots:
         finally:
             self._leave(wake)
 
-    async def run_async(self, end: float, send: Callable[[float], Awaitable[T]]) -> T | None:
+    async def run_async[T](self, end: float, send: Callable[[float], Awaitable[T]]) -> T | None:
         """Like `run`. All calls must come from one event loop."""
         granted = asyncio.Event()
         wake = granted.set

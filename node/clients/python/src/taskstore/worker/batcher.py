@@ -1,17 +1,9 @@
 """Batches a worker's settles and lease renewals."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Generic, TypeVar
+from collections.abc import Awaitable, Callable, Sequence
 
-from taskstore.errors import BatchError, StoreError
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
-
-I = TypeVar("I")  # noqa: E741
-R = TypeVar("R")
+from taskstore.errors import ApiVersionError, BatchError, StoreError
 
 LINGER_SECONDS = 0.005
 """Delay after each batch, so that the next one is larger."""
@@ -20,21 +12,26 @@ TRANSIENT_REASONS = frozenset(
 )
 
 
-class Batcher(Generic[I, R]):
+def is_transient(error: StoreError) -> bool:
+    """Return whether the same request may succeed later, such as after a failover or a rolling update."""
+    return error.reason in TRANSIENT_REASONS or isinstance(error, ApiVersionError)
+
+
+class Batcher[T, R]:
     """Sends items in batches. Items added while a batch is in flight go into the next one."""
 
-    def __init__(self, send: Callable[[list[I]], Awaitable[Sequence[R]]]) -> None:
+    def __init__(self, send: Callable[[list[T]], Awaitable[Sequence[R]]]) -> None:
         self._send = send
-        self._waiting: list[tuple[I, asyncio.Future[R] | Callable[[I], object]]] = []
+        self._waiting: list[tuple[T, asyncio.Future[R] | Callable[[T], object]]] = []
         self._sending: asyncio.Task[None] | None = None
 
-    async def add(self, item: I) -> R:
+    async def add(self, item: T) -> R:
         """Send an item, and return its result or raise its error."""
         waiter: asyncio.Future[R] = asyncio.get_running_loop().create_future()
         self.put(item, waiter)
         return await waiter
 
-    def put(self, item: I, waiter: asyncio.Future[R] | Callable[[I], object]) -> None:
+    def put(self, item: T, waiter: asyncio.Future[R] | Callable[[T], object]) -> None:
         """Queue an item. A future receives its result; a callback receives the item only if it failed."""
         self._waiting.append((item, waiter))
         if self._sending is None:
@@ -62,13 +59,13 @@ class Batcher(Generic[I, R]):
             await asyncio.sleep(LINGER_SECONDS)
         self._sending = None
 
-    async def _results(self, items: list[I]) -> Sequence[R | StoreError]:
+    async def _results(self, items: list[T]) -> Sequence[R | StoreError]:
         try:
             return await self._send(items)
         except BatchError as error:
             return error.results
         except StoreError as error:
-            if len(items) == 1 or error.reason in TRANSIENT_REASONS:
+            if len(items) == 1 or is_transient(error):
                 return [error] * len(items)
             # One malformed item, such as an oversized result, fails the whole batch, so isolate it.
             return [result for item in items for result in await self._results([item])]

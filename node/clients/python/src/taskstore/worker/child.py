@@ -1,20 +1,19 @@
 """Entry point of a handler process: runs handlers one at a time until the worker exits."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import pickle
 import signal
 import socket
 import threading
+import time
 from collections import deque
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
-from taskstore.task import Release
+from taskstore.task import Outcome, Release, Task
 
-from .executors import Cancelled, run_handler
+from .executors import Cancelled, Handler, run_handler
 from .pauses import pause_seconds
 
 WORKER_SIGNALS = (signal.SIGINT, signal.SIGTERM)
@@ -26,6 +25,52 @@ READY = b"."
 NO_TICKET = b"\0"
 """Marks a task that runs unconditionally. Prefetched tasks cycle through the tickets 1 to 255."""
 LENGTH_BYTES = 4
+PROGRESS_SECONDS = 0.1
+"""How often to look for new progress of the running task."""
+
+
+class Progress(NamedTuple):
+    """New progress of the running task."""
+
+    text: str
+
+
+class _Reporter:
+    """Sends the worker the progress of the running task, and then its outcome."""
+
+    def __init__(self, worker: socket.socket) -> None:
+        self._worker = worker
+        self._task: Task | None = None
+        self._progress = ""
+        self._lock = threading.Lock()
+
+    def run(self, handler: Handler, task: Task) -> Outcome:
+        """Run a handler. Its last progress is sent even if it is cancelled."""
+        self._progress, self._task = task.progress, task
+        try:
+            return run_handler(handler, task)
+        finally:
+            with self._lock:
+                self._send_progress()
+                self._task = None
+
+    def watch(self) -> None:
+        """Keep sending new progress, on a thread of its own."""
+        with suppress(OSError):  # The worker has disconnected.
+            while True:
+                time.sleep(PROGRESS_SECONDS)
+                with self._lock:
+                    self._send_progress()
+
+    def _send_progress(self) -> None:
+        if self._task and (progress := self._task.progress) != self._progress:
+            self._progress = progress
+            self.send(Progress(progress))
+
+    def send(self, report: Progress | Outcome) -> None:
+        """Send one message."""
+        message = pickle.dumps(report)
+        self._worker.sendall(len(message).to_bytes(LENGTH_BYTES, "big") + message)
 
 
 def serve(tasks: socket.socket, tickets: socket.socket) -> None:
@@ -49,6 +94,8 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
         )
         _unblock_signals()
     threading.Thread(target=_exit_with_parent, daemon=True).start()
+    reporter = _Reporter(tasks)
+    threading.Thread(target=reporter.watch, daemon=True).start()
     ticket: bytes | None = None
     # The groups paused by the outcomes that the worker may not have read yet.
     paused: deque[tuple[str, str] | None] = deque(maxlen=PREFETCH_MAX)
@@ -64,10 +111,9 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
             else:
                 paused.clear()
             group = task.queue, task.group
-            outcome = Release() if task.group and group in paused else run_handler(handler, task)
+            outcome = Release() if task.group and group in paused else reporter.run(handler, task)
             paused.append(group if pause_seconds(task, outcome) else None)
-            message = pickle.dumps(outcome)
-            tasks.sendall(len(message).to_bytes(LENGTH_BYTES, "big") + message)
+            reporter.send(outcome)
 
 
 def _next_ticket(tickets: socket.socket, flags: int = 0) -> bytes | None:

@@ -1,15 +1,10 @@
 """The clients that a handler gets from its task."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from functools import cache, cached_property
-from typing import TYPE_CHECKING
 
 from taskstore.client.store import AsyncStore, Store
-
-if TYPE_CHECKING:
-    from taskstore.transport.settings import Settings
+from taskstore.transport.settings import Settings
 
 
 class HandlerClients:

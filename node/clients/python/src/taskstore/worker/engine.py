@@ -8,43 +8,36 @@ claim ─▶ wait for a slot ──▶ handler runs ─ended──────�
                │                 │  ├─timeout─────▶ cancel ─▶ settle if it ends before its lease
                │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
                │                 └─ renew after each third of the lease
-               └─ no slot soon, or a handler has paused its group ─▶ release
+               └─ no slot soon, or its queue or group is paused ─▶ release
 ```
 """
-
-from __future__ import annotations
 
 import asyncio
 import logging
 import math
 from collections import deque
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from taskstore import clock
+from taskstore.client.store import AsyncStore
 from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Outcome, Release, Task
 from taskstore.v1 import CLAIM_TASKS_MAX
 
-from .batcher import TRANSIENT_REASONS
-from .executors import outcome_of_error
+from .batcher import is_transient
+from .executors import Execution, outcome_of_error
 from .failures import log_failure, timeout_error
-from .leases import HeldLease, LeaseKeeper, set_deadline
+from .leases import CHECK_SECONDS, HeldLease, LeaseKeeper, set_deadline
 from .pauses import GroupPauses, pause_seconds
 from .prefetch import WAIT_SECONDS, PrefetchBuffer
 from .settler import RETRY_SECONDS, Settler
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-    from concurrent.futures import Future
-
-    from taskstore.client.store import AsyncStore
-
-    from .executors import Execution
-    from .weights import QueueWeights
+from .weights import QueueWeights
 
 log = logging.getLogger("taskstore")
 
@@ -65,7 +58,7 @@ class Options:
     """Worker options, with durations in seconds."""
 
     concurrency: int
-    lease: float
+    lease: float | None
     wait: float
     grace: float
     name: str
@@ -105,6 +98,7 @@ class Engine:
         self._leases = LeaseKeeper(store, options.lease)
         self._unsupervised: dict[Future[Outcome], ActiveTask] = {}
         """Handlers that just started. Most finish before their lease needs renewing."""
+        self._supervised: dict[Future[Outcome], ActiveTask] = {}
         self._ended: deque[Future[Outcome]] = deque()
         self._wakeup_pending = False
         self._background: set[asyncio.Task[None]] = set()
@@ -132,7 +126,7 @@ class Engine:
         self._grace_expired: asyncio.Future[None] = loop.create_future()
         self._fatal_error: asyncio.Future[None] = loop.create_future()
         claiming = asyncio.create_task(self._claim())
-        maintenance = {asyncio.create_task(self._maintain()), asyncio.create_task(self._leases.check())}
+        maintenance = {asyncio.create_task(self._maintain()), asyncio.create_task(self._check())}
         log.info("worker %s started on queues %s", self._options.name, ", ".join(self._weights.order()))
         ends = {asyncio.wrap_future(self._stop), claiming, self._fatal_error}
         ended, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
@@ -186,7 +180,7 @@ class Engine:
                 # The first claim does not wait, so that an idle worker becomes healthy at once.
                 tasks = await self._open_claim(wait=self._options.wait if self._has_connected else 0)
             except StoreError as error:
-                if error.reason not in TRANSIENT_REASONS:
+                if not is_transient(error):
                     raise
                 # The retry reuses the claim id, so it recovers tasks from a lost response.
                 log.warning("failed to claim tasks: %s", error)
@@ -237,6 +231,28 @@ class Engine:
             self._release_overdue(now)
             self._supervise_all(now - POLL_SECONDS)
             self._leases.report_progress(now)
+
+    async def _check(self) -> None:
+        """Keep asking which leases may have ended, and release the paused tasks that have not started."""
+        while True:
+            await asyncio.sleep(CHECK_SECONDS)
+            # A task that was claimed just now has most likely finished before the response.
+            recent = clock.monotonic() - POLL_SECONDS
+            tasks = [work.task for work in self._supervised.values() if work.started < recent]
+            tasks += [task for task, _, sent in self._buffer if sent < recent]
+            ended, paused = await self._store.check_leases(tasks)
+            self._leases.renew_now(ended)
+            if paused:
+                self._release_unstarted(paused)
+
+    def _release_unstarted(self, task_ids: set[str]) -> None:
+        for task, *_ in self._buffer.remove(lambda item: item[0].id in task_ids):
+            self._settler.put(task, Release())
+        for work in [*self._supervised.values(), *self._unsupervised.values()]:
+            if work.task.id in task_ids:
+                work.run.withdraw()
+        if self._capacity():
+            self._has_capacity.set()
 
     def _release_overdue(self, now: float) -> None:
         for task, *_ in self._buffer.overdue(now):
@@ -307,9 +323,11 @@ class Engine:
             self._spawn(self._supervise(work))
 
     async def _supervise(self, work: ActiveTask) -> None:
+        self._supervised[work.run.ended] = work
         try:
             await self._renew_and_settle(work)
         finally:
+            del self._supervised[work.run.ended]
             self._pauses.finish(work.run)
 
     async def _renew_and_settle(self, work: ActiveTask) -> None:

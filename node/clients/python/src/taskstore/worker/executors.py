@@ -3,29 +3,22 @@
 Each executor returns an `Execution`. Its slot stays occupied until `ended` resolves or it is abandoned.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import threading
-from collections.abc import AsyncIterator, Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import Future
 from contextvars import copy_context
 from dataclasses import dataclass
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import Any
 
 from taskstore.protocol.tracing import attempt_span
 from taskstore.task import Complete, Failure, Outcome, Release, Task, Unhandled
 
-from .failures import describe, log_failure
+from .failures import describe, log_failure, ungrouped
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-T = TypeVar("T")
-
-Handler: TypeAlias = "Callable[[Task], object]"
+type Handler = Callable[[Task], object]
 
 ABANDONED_MAX = 100
 """Limit on hung threads that have been replaced. Each one keeps its memory and connections."""
@@ -48,35 +41,25 @@ class Execution:
     """Abandons a hung handler, and returns whether its slot can be reused."""
 
 
-@dataclass(frozen=True)
-class InThreadContext:
-    """Marks a handler whose context variables outlive its task."""
-
-    handler: Handler
-
-    def __call__(self, task: Task) -> object:
-        """Run the handler."""
-        return self.handler(task)
-
-
-def running_future() -> Future[T]:
+def running_future[T]() -> Future[T]:
     """Return a future that cannot be cancelled, because the work continues regardless."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
     return future
 
 
-def outcome_of_error(task: Task, error: BaseException) -> Outcome:
+def outcome_of_error(task: Task, raised: BaseException) -> Outcome:
     """Convert a handler's exception to an outcome, and log it if it is a failure."""
+    error, *others = ungrouped(raised)
     if isinstance(error, Unhandled):
         return error
     # Application subclasses may not be picklable, so copy them to the base class.
     if isinstance(error, Release):
         return Release(error.delay, pause_group=error.pause_group)
-    log_failure(task, error)
+    log_failure(task, raised)
     if isinstance(error, Failure):
-        return Failure(error.error or str(error), retry_after=error.retry_after, discard=error.discard)
-    return Failure(describe(error))
+        return Failure(describe(error, *others), retry_after=error.retry_after, discard=error.discard)
+    return Failure(describe(error, *others))
 
 
 def outcome_of_result(task: Task, result: object) -> Outcome:
@@ -96,9 +79,7 @@ def outcome_of_result(task: Task, result: object) -> Outcome:
 
 
 def run_handler(handler: Handler, task: Task) -> Outcome:
-    """Run a handler and return its outcome. By default, the context variables that it sets end with it."""
-    if isinstance(handler, InThreadContext):
-        return _run_handler(handler, task)
+    """Run a handler and return its outcome. The context variables that it sets end with it."""
     return copy_context().run(_run_handler, handler, task)
 
 
@@ -192,5 +173,6 @@ def run_on_loop(
 
 
 def _is_cancelled() -> bool:
-    """Return whether the current asyncio task was cancelled, as at shutdown. Always False on Python 3.10."""
-    return bool(getattr(asyncio.current_task(), "cancelling", int)())
+    """Return whether the current asyncio task was cancelled, as at shutdown."""
+    current = asyncio.current_task()
+    return current is not None and current.cancelling() > 0

@@ -1,25 +1,19 @@
 """Renews the leases of running tasks, reports their progress, and notices cancellations and timeouts."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from taskstore import clock
+from taskstore.client.store import AsyncStore
 from taskstore.errors import StoreError
+from taskstore.task import Task
 
-from .batcher import TRANSIENT_REASONS, Batcher
+from .batcher import Batcher, is_transient
 from .settler import LEASE_LOST_ERRORS, RETRY_SECONDS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from taskstore.client.store import AsyncStore
-    from taskstore.task import Task
 
 log = logging.getLogger("taskstore")
 
@@ -52,22 +46,17 @@ class HeldLease:
 class LeaseKeeper:
     """Keeps a worker's leases, with batched requests."""
 
-    def __init__(self, store: AsyncStore, seconds: float) -> None:
+    def __init__(self, store: AsyncStore, seconds: float | None) -> None:
         self._store = store
         self._seconds = seconds
         self._extends = Batcher(self._extend)
         self._held: set[HeldLease] = set()
 
-    async def check(self) -> None:
-        """Keep asking which leases may have ended, and renew those to find out."""
-        while True:
-            await asyncio.sleep(CHECK_SECONDS)
-            started = clock.monotonic() - CHECK_SECONDS
-            leases = [lease for lease in self._held if lease.started < started]
-            ended = await self._store.check_leases([lease.task for lease in leases])
-            for lease in leases:
-                if lease.task.id in ended:
-                    lease.is_due.set()
+    def renew_now(self, task_ids: set[str]) -> None:
+        """Renew these tasks' leases early, to find out whether they have ended."""
+        for lease in self._held:
+            if lease.task.id in task_ids:
+                lease.is_due.set()
 
     def report_progress(self, now: float) -> None:
         """Renew the leases of the tasks that have new progress."""
@@ -104,7 +93,7 @@ class LeaseKeeper:
                     now = clock.monotonic()
                     try:
                         await asyncio.wait_for(self._renew(lease, now), end - now)
-                    except (*LEASE_LOST_ERRORS, asyncio.TimeoutError):
+                    except (TimeoutError, *LEASE_LOST_ERRORS):
                         return
                     except StoreError as error:
                         # The lease remains valid until it expires, so keep trying.
@@ -123,7 +112,7 @@ class LeaseKeeper:
         try:
             granted = await self._extends.add(request)
         except StoreError as error:
-            if not has_progress or error.reason in TRANSIENT_REASONS or isinstance(error, LEASE_LOST_ERRORS):
+            if not has_progress or is_transient(error) or isinstance(error, LEASE_LOST_ERRORS):
                 raise
             log.warning("dropping the progress of task %s: %s", task.id, error)
             granted = await self._extends.add(replace(task, progress=""))

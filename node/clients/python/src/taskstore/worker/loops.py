@@ -3,23 +3,17 @@
 At that point, Python waits for every `ThreadPoolExecutor`, and then rejects new work for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import multiprocessing.util  # noqa: F401  Its exit hook waits for handler processes, so it must run after ours.
 import threading
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
 from .executors import running_future
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-T = TypeVar("T")
 
 
 def run_loop(main: Coroutine[None, None, None]) -> None:
@@ -39,8 +33,7 @@ def run_loop(main: Coroutine[None, None, None]) -> None:
                 one.cancel()
             loop.run_until_complete(asyncio.wait(left))
         loop.run_until_complete(loop.shutdown_asyncgens())
-        with suppress(RuntimeError):  # It needs a thread, and Python 3.12 starts none in exit hooks.
-            loop.run_until_complete(loop.shutdown_default_executor())
+        loop.run_until_complete(loop.shutdown_default_executor())
         asyncio.set_event_loop(None)
         loop.close()
 
@@ -68,20 +61,17 @@ def run_in_background(
 class _Executor(ThreadPoolExecutor):
     """Accepts work after the main thread has ended. Each new connection needs it for a DNS lookup."""
 
-    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         call = partial(function, *args, **kwargs)
         with suppress(RuntimeError):
             if threading.main_thread().is_alive():
                 return super().submit(call)
         future: Future[T] = running_future()
-        try:
-            threading.Thread(target=_resolve, args=(future, call), daemon=True).start()
-        except RuntimeError:
-            _resolve(future, call)
+        threading.Thread(target=_resolve, args=(future, call), daemon=True).start()
         return future
 
 
-def _resolve(future: Future[T], call: Callable[[], T]) -> None:
+def _resolve[T](future: Future[T], call: Callable[[], T]) -> None:
     try:
         result = call()
     except BaseException as error:

@@ -1,21 +1,16 @@
 """Holds back the tasks that a worker claimed before one of its handlers paused their group."""
 
-from __future__ import annotations
-
 import math
 import threading
+from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from taskstore import clock
 from taskstore.protocol.wire import milliseconds
 from taskstore.task import Outcome, Release, Task
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from concurrent.futures import Future
-
-    from .executors import Execution
+from .executors import Execution
 
 
 def pause_seconds(task: Task, outcome: Outcome) -> float:

@@ -1,16 +1,9 @@
 """Adaptive prefetch: how many tasks to claim beyond the free slots."""
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Generic, TypeVar
+from collections.abc import Callable, Iterator
 
 from taskstore import clock
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-T = TypeVar("T")
 
 PREFETCH_SECONDS = 0.05
 """Prefetch the tasks expected to start within this time, or within two round trips if that is longer."""
@@ -18,7 +11,7 @@ WAIT_SECONDS = 1.0
 """How long a prefetched task may wait for a slot before it is released to other workers."""
 
 
-class PrefetchBuffer(Generic[T]):
+class PrefetchBuffer[T]:
     """Claimed tasks waiting for a slot. With short tasks, this keeps slots busy and claims few."""
 
     def __init__(self) -> None:
@@ -30,6 +23,9 @@ class PrefetchBuffer(Generic[T]):
 
     def __len__(self) -> int:
         return len(self._waiting)
+
+    def __iter__(self) -> Iterator[T]:
+        return (item for item, _ in self._waiting)
 
     def capacity(self, free: int) -> int:
         """Return how many tasks to claim for `free` slots, or 0 to wait for more to finish."""
@@ -62,6 +58,12 @@ class PrefetchBuffer(Generic[T]):
         while self._waiting and self._waiting[0][1] <= now:
             self.reset()
             yield self._waiting.popleft()[0]
+
+    def remove(self, matches: Callable[[T], bool]) -> list[T]:
+        """Remove and return the matching tasks."""
+        removed = list(filter(matches, self))
+        self._waiting = deque(entry for entry in self._waiting if not matches(entry[0]))
+        return removed
 
     def reset(self) -> None:
         """Stop prefetching, because tasks have become slower."""

@@ -1,7 +1,5 @@
 """The worker's handle to one handler process. `child` is the code that runs inside it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import multiprocessing
@@ -13,21 +11,16 @@ import sys
 import threading
 import time
 from collections import deque
-from concurrent.futures import wait
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from taskstore import clock
+from taskstore.task import Outcome, Task
 
-from .child import HAS_PROCESS_GROUPS, LENGTH_BYTES, NO_TICKET, PREFETCH_MAX, block_signals, serve
+from .child import HAS_PROCESS_GROUPS, LENGTH_BYTES, NO_TICKET, PREFETCH_MAX, Progress, block_signals, serve
 from .executors import running_future
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from concurrent.futures import Future
-
-    from taskstore.task import Outcome, Task
 
 CLEANUP_SECONDS = 5.0
 """How long a cancelled handler may clean up before its process is killed."""
@@ -142,17 +135,20 @@ class Process(asyncio.Protocol):
         return len(self.jobs) > 1 and clock.monotonic() - self._since > PREFETCH_SECONDS
 
     def data_received(self, data: bytes) -> None:
-        """Read the outcomes of finished handlers."""
+        """Read the progress and outcomes of handlers."""
         self._received += data
         received, start, count = self._received, 0, 0
         while (begin := start + LENGTH_BYTES) <= len(received):
             end = begin + int.from_bytes(received[start:begin], "big")
             if end > len(received):
                 break
-            outcome: Outcome = pickle.loads(received[begin:end])  # noqa: S301  `child` wrote it.
-            self.jobs.popleft().ended.set_result(outcome)
+            report: Progress | Outcome = pickle.loads(received[begin:end])  # noqa: S301  `child` wrote it.
+            if isinstance(report, Progress):
+                self.jobs[0].task.progress = report.text
+            else:
+                self.jobs.popleft().ended.set_result(report)
+                count += 1
             start = end
-            count += 1
         del received[:start]
         if count:
             now = clock.monotonic()
@@ -187,11 +183,7 @@ class Process(asyncio.Protocol):
         self._process.terminate()
         kill = threading.Timer(CLEANUP_SECONDS, self._kill)
         kill.daemon = True
-        try:
-            kill.start()
-        except RuntimeError:  # Python 3.12 starts no thread in an exit hook.
-            wait([self.exit_code], CLEANUP_SECONDS)
-            self._kill()
+        kill.start()
 
     def _kill(self) -> None:
         if not self.exit_code.done():

@@ -1,7 +1,7 @@
 """Runs handlers in a pool of processes, to use all CPUs.
 
 ```text
-worker ──handler and task──▶ process ──outcome──▶ worker
+worker ──handler and task──▶ process ──progress, then outcome──▶ worker
    ├─ short tasks are prefetched, and revoked if one runs longer than expected
    └─ stop: close the ticket socket, then SIGTERM ──▶ SystemExit in the handler ──5 s──▶ SIGKILL
 ```
@@ -10,25 +10,18 @@ A service manager may send SIGTERM to all of a worker's processes at once. A han
 the worker has closed its ticket socket, because the worker owns the grace period.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections import deque
+from collections.abc import Coroutine
 from functools import partial
-from typing import TYPE_CHECKING
 
-from taskstore.task import Failure, Release
+from taskstore.task import Failure, Release, Task
 
 from .child import PREFETCH_MAX
 from .executors import Execution, Handler, running_future
 from .failures import log_failure
 from .process import PREFETCH_SECONDS, Job, Process
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from taskstore.task import Task
 
 
 class ProcessPool:

@@ -1,28 +1,20 @@
 """Chooses a task's handler by its queue and kind, and wraps it in conversions and middleware."""
 
-from __future__ import annotations
-
 import inspect
 import json
+from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any
 
-from taskstore import clock
+from taskstore.client.typed_queue import TypedQueue
 from taskstore.task import Complete, Failure, Release, Task, Unhandled
 from taskstore.v1 import CLAIM_QUEUES_MAX
 
-from .executors import InThreadContext
+from .executors import Handler
 from .failures import log
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from taskstore.client.typed_queue import TypedQueue
-
-    from .executors import Handler
-
-Middleware: TypeAlias = "Callable[[Task], AbstractContextManager[object]]"
+type Middleware = Callable[[Task], AbstractContextManager[object]]
 
 UNKNOWN_KIND_SECONDS = 3_600
 """How long a task waits for a worker that knows its kind, before that counts as a failure."""
@@ -31,18 +23,11 @@ UNKNOWN_KIND_SECONDS = 3_600
 class Router:
     """A worker's handlers. The one with an empty kind is its queue's fallback."""
 
-    def __init__(
-        self,
-        middleware: Middleware | None = None,
-        *,
-        fail_unknown_kinds: bool = False,
-        keep_context: bool = False,
-    ) -> None:
+    def __init__(self, middleware: Middleware | None = None, *, fail_unknown_kinds: bool = False) -> None:
         self.handlers: dict[tuple[str, str], Handler] = {}
         """By queue and kind."""
         self._middleware = middleware
         self._fail_unknown_kinds = fail_unknown_kinds
-        self._keep_context = keep_context
 
     def add(self, queue: TypedQueue, kind: str, handler: Handler) -> None:
         """Add a handler."""
@@ -54,8 +39,6 @@ class Router:
         if queue.parse or queue.dump_result or self._middleware:
             wrapped = _Wrapped(handler, queue.parse, queue.dump_result, self._middleware or nullcontext)
             handler = wrapped.call_async if inspect.iscoroutinefunction(handler) else wrapped.call
-        if self._keep_context and not inspect.iscoroutinefunction(handler):
-            handler = InThreadContext(handler)
         self.handlers[name, kind] = handler
 
     def find(self, task: Task) -> Handler:
@@ -69,8 +52,7 @@ class Router:
         if self._fail_unknown_kinds or waited >= UNKNOWN_KIND_SECONDS:
             return Failure(message)
         log.warning("%s; task %s waits for another worker", message, task.id)
-        delay = min(max(waited / 10, 1), 60)
-        return Release(delay) if task.unhandled is None else Unhandled(delay)
+        return Unhandled(min(max(waited / 10, 1), 60))
 
 
 @dataclass(frozen=True)
@@ -111,8 +93,8 @@ class _Wrapped:
 
 def _waited(task: Task, message: str) -> float:
     """Return how long a task has waited for a handler, in seconds."""
-    if task.unhandled is None:  # An older store does not keep track.
-        due = max((when.timestamp() for when in (task.created, task.not_before) if when), default=0)
-        return clock.time_ns() / 1e9 - due
-    # Otherwise every attempt would wait for another hour.
-    return UNKNOWN_KIND_SECONDS if task.attempts > 1 and task.error == message else task.unhandled
+    if task.unhandled is None:
+        return UNKNOWN_KIND_SECONDS  # A test runs the task, so there is no other worker to wait for.
+    if task.attempts > 1 and task.error == message:
+        return UNKNOWN_KIND_SECONDS  # Otherwise every attempt would wait for another hour.
+    return task.unhandled

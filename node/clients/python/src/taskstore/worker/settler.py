@@ -1,19 +1,14 @@
 """Reports task outcomes to the store, with retries."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
-from typing import TYPE_CHECKING
 
+from taskstore.client.store import AsyncStore
 from taskstore.errors import LeaseLostError, StoreError, TaskNotFoundError
 from taskstore.task import Complete, Failure, Outcome, Task
 
-from .batcher import TRANSIENT_REASONS, Batcher
+from .batcher import Batcher, is_transient
 from .failures import log_failure, timeout_error
-
-if TYPE_CHECKING:
-    from taskstore.client.store import AsyncStore
 
 log = logging.getLogger("taskstore")
 
@@ -68,10 +63,9 @@ class Settler:
                     log_failure(task, timeout_error(task))
                 return None
             except StoreError as error:
-                is_transient = error.reason in TRANSIENT_REASONS
-                if fallback or (is_transient and not self.retry_transient):
+                if fallback or (is_transient(error) and not self.retry_transient):
                     return log.error("failed to settle task %s: %s", task.id, error)
-                if is_transient:
+                if is_transient(error):
                     await asyncio.sleep(RETRY_SECONDS)
                 else:
                     # Fail the attempt with the rejection as its error. If the result can never be stored, a

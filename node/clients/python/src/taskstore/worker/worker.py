@@ -1,7 +1,5 @@
 """The public `Worker` class: handler registration, signals and startup."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os
@@ -9,42 +7,33 @@ import pickle
 import signal
 import socket
 import threading
+from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+from types import FrameType
+from typing import Any, Protocol, overload
 
 from taskstore import clock
 from taskstore.client.store import AsyncStore, Store
 from taskstore.client.typed_queue import TypedQueue
-from taskstore.protocol.wire import Seconds, milliseconds
+from taskstore.protocol.wire import Seconds, lease_ms, milliseconds, positive
+from taskstore.task import Task
 from taskstore.v1 import CLAIM_WORKER_BYTES_MAX
 
 from .clients import HandlerClients
 from .engine import Engine, Options
-from .executors import Handler, ThreadPool, run_on_loop
+from .executors import Execution, Handler, ThreadPool, run_on_loop
 from .loops import run_in_background, run_loop
 from .process_pool import ProcessPool
 from .router import Middleware, Router
 from .weights import QueueWeights
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import FrameType
-
-    from taskstore.task import Task
-
-    from .executors import Execution
-
-H = TypeVar("H", bound=Handler)
-P = TypeVar("P")
-R = TypeVar("R")
-
 DEADLINE_SECONDS = 5.0
 """Retry deadline of the worker's requests. It is short, so that the engine regains control often."""
 
 
-class _TypedDecorator(Protocol[P]):
-    def __call__(self, function: Callable[[Task[P]], R], /) -> Callable[[Task[P]], R]: ...
+class _TypedDecorator[P](Protocol):
+    def __call__[R](self, function: Callable[[Task[P]], R], /) -> Callable[[Task[P]], R]: ...
 
 
 def default_name() -> str:
@@ -59,14 +48,14 @@ class Worker:
     The handler's return value is the task's result, and an exception fails the attempt. Functions run in
     threads, or in processes if `processes` is set. Coroutines run on the application's event loop.
 
-    `concurrency` defaults to 10, or to the number of CPUs with `processes`. `lease` overrides the tasks'
-    lease duration. On shutdown, running tasks have `grace` seconds to finish before they are released.
+    `concurrency` defaults to 10, or to the number of usable CPUs with `processes`. `lease` overrides the
+    tasks' lease duration. On shutdown, running tasks have `grace` seconds to finish before they are released.
     `wait` is the long-poll time of a claim, and `name` defaults to `HOST:PID`.
 
     `middleware` returns a context manager for each attempt, inside which the handler runs.
 
     `fail_unknown_kinds` fails a task without a handler at once, instead of leaving it to other workers for an
-    hour. With `keep_context`, the context variables that a function sets remain for its thread's next task.
+    hour.
 
     `SystemExit` also fails the attempt, as does a `Release` after the timeout. The log record of a failure
     has the attributes `queue`, `kind`, `task_id` and `attempt`.
@@ -78,35 +67,36 @@ class Worker:
         *,
         concurrency: int | None = None,
         processes: bool = False,
-        lease: Seconds = 0,
+        lease: Seconds | None = None,
         wait: Seconds = 10,
         grace: Seconds = 25,
         name: str | None = None,
         middleware: Middleware | None = None,
         fail_unknown_kinds: bool = False,
-        keep_context: bool = False,
     ) -> None:
         self._store = store or Store()
         self._processes = processes
         worker_name = (name or "").encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
+        if concurrency is None:
+            concurrency = (os.process_cpu_count() or 1) if processes else 10
         self._options = Options(
-            concurrency=concurrency or ((os.cpu_count() or 1) if processes else 10),
-            lease=milliseconds(lease) / 1_000,
+            concurrency=positive("concurrency", concurrency),
+            lease=lease_ms(lease) / 1_000 or None,
             wait=milliseconds(wait) / 1_000,
             grace=milliseconds(grace) / 1_000,
             name=worker_name,
         )
-        self._router = Router(middleware, fail_unknown_kinds=fail_unknown_kinds, keep_context=keep_context)
+        self._router = Router(middleware, fail_unknown_kinds=fail_unknown_kinds)
         self._engine: Engine | None = None
         self._weights: dict[str, float] = {}
         self._stop: Future[None] = Future()
 
     @overload
-    def handler(
+    def handler[H: Handler](
         self, queue: str, *, kind: str | None = None, weight: float | None = None
     ) -> Callable[[H], H]: ...
     @overload
-    def handler(
+    def handler[P](
         self, queue: TypedQueue[P], *, kind: str | None = None, weight: float | None = None
     ) -> _TypedDecorator[P]: ...
     def handler(
@@ -122,7 +112,7 @@ class Worker:
         if weight is not None and not 0 < weight < float("inf"):
             raise ValueError(f"the weight of queue {name} must be greater than 0, but is {weight}")
 
-        def add(function: H) -> H:
+        def add[H: Handler](function: H) -> H:
             self._router.add(typed, routed_kind, function)
             self._weights[name] = weight or self._weights.get(name, 1)
             return function

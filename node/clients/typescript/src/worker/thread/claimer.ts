@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { StoreError, isTransient } from "../../errors.js";
-import { RELEASE } from "../../outcome.js";
 import { newId, type Body } from "../../protocol/codec.js";
 import type { ClaimedJson } from "../../task.js";
 import type { Request, Transport } from "../../transport/transport.js";
@@ -32,9 +31,9 @@ export class Claimer {
     private readonly report: (report: Report) => void,
   ) {}
 
-  claim(queues: string[], tasksMax: number): void {
+  claim(queues: string[], maxTasks: number): void {
     const { leaseMs, name } = this.data;
-    this.idle = this.#claim({ queues, tasks_max: tasksMax, lease_ms: leaseMs, worker: name });
+    this.idle = this.#claim({ queues, max_tasks: maxTasks, lease_ms: leaseMs, worker: name });
   }
 
   stop(): void {
@@ -88,6 +87,6 @@ export class Claimer {
   }
 
   #releaseWaiting(tickets: Ticket[]): void {
-    for (const ticket of tickets) if (this.leases.withdraw(ticket)) this.settler.settle(ticket, RELEASE);
+    for (const ticket of tickets) this.leases.releaseIfWaiting(ticket);
   }
 }

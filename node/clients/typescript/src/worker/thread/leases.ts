@@ -58,7 +58,7 @@ export class Leases {
   hold(tasks: ClaimedJson[], first: Ticket, handover: Uint8Array, sentAt: number): void {
     const now = performance.now();
     tasks.forEach(({ task, lease_token, lease_ms: leaseMs }, index) => {
-      const { id, queue, kind = "", attempts: attempt = 0, run_ms_max: timeoutMs = 0 } = task;
+      const { id, queue, kind = "", attempts: attempt = 0, timeout_ms: timeoutMs = 0 } = task;
       // A retried claim returns what is left of the lease, which shows how long the attempt has run.
       const elapsedMs = Math.max(Math.min(this.data.leaseMs || (task.lease_ms ?? 0), timeoutMs) - leaseMs, 0);
       const held = {
@@ -93,10 +93,12 @@ export class Leases {
     this.#held.delete(ticket);
   }
 
-  /** Takes back a task that the engine has not started, and returns whether it did. */
-  withdraw(ticket: Ticket): boolean {
+  /** Releases a task unless the engine has started it, and returns whether it did. */
+  releaseIfWaiting(ticket: Ticket): boolean {
     const held = this.#held.get(ticket);
-    return held !== undefined && take(held.handover, held.index);
+    const isWaiting = held !== undefined && take(held.handover, held.index);
+    if (isWaiting) this.release(ticket);
+    return isWaiting;
   }
 
   setProgress(ticket: Ticket, progress: string): void {
@@ -134,14 +136,14 @@ export class Leases {
 
   #tick(): void {
     const now = performance.now();
-    const { blockedMaxMs } = this.data;
-    const isHung = now - this.heartbeatAt > blockedMaxMs;
+    const { maxBlockedMs } = this.data;
+    const isHung = now - this.heartbeatAt > maxBlockedMs;
     const due: Held[] = [];
     let wakeAt = Infinity;
     for (const held of this.#held.values()) {
       if (now >= held.timeoutAt) this.#timeOut(held);
       if (now >= held.endsAt) this.#lose(held, "it could not be renewed in time");
-      else if (isHung) this.#lose(held, `the event loop was blocked for more than ${blockedMaxMs} ms`);
+      else if (isHung) this.#lose(held, `the event loop was blocked for more than ${maxBlockedMs} ms`);
       else {
         // Renewing a little early lets one request cover the leases of many claims.
         if (held.isUrgent || held.renewAt - held.leaseMs / 12 <= now) due.push(held);
@@ -211,8 +213,8 @@ export class Leases {
   #timeOut(held: Held): void {
     held.timeoutAt = Infinity;
     held.isTimedOut = true;
-    if (this.withdraw(held.ticket)) this.release(held.ticket);
-    else this.report({ type: "timeout", ticket: held.ticket, detail: timeoutMessage(held) });
+    if (this.releaseIfWaiting(held.ticket)) return;
+    this.report({ type: "timeout", ticket: held.ticket, detail: timeoutMessage(held) });
   }
 
   #lose(held: Held, why: string): void {

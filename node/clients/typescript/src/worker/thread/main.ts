@@ -27,7 +27,7 @@ monitor(transport, leases);
 async function execute(command: Command): Promise<void> {
   switch (command.type) {
     case "claim":
-      claimer.claim(command.queues, command.tasksMax);
+      claimer.claim(command.queues, command.maxTasks);
       break;
     case "progress":
       leases.setProgress(command.ticket, command.progress);

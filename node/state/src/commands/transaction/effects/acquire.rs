@@ -15,7 +15,7 @@ pub struct Acquire {
     pub holder: String,
     pub lease_ms: u64,
     /// Deletes the record when the lease ends. Otherwise its value remains for the next holder.
-    pub drop: bool,
+    pub ephemeral: bool,
 }
 
 impl Acquire {
@@ -27,7 +27,7 @@ impl Acquire {
                 0 => LEASE_MS_DEFAULT,
                 requested => requested,
             },
-            drop: acquire.drop,
+            ephemeral: acquire.ephemeral,
         })
     }
 }
@@ -51,7 +51,7 @@ impl EffectRule for Acquire {
             deadline_ms: context.deadline_after(self.lease_ms),
             lease_ms: self.lease_ms,
             holder: self.holder.as_str().into(),
-            end: match self.drop {
+            end: match self.ephemeral {
                 true => LeaseEnd::Drop,
                 false
                     if has_value

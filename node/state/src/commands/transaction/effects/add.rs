@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
-use crate::model::{Key, RecordRow, Rejection};
+use crate::model::{Feature, Key, RecordRow, Rejection};
 use crate::validate::{Fields, Invalid};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -41,8 +41,15 @@ impl EffectRule for Add {
         let key = &self.key;
         let found = context.writable(key)?;
         let not_a_number = || Rejection::NotANumber { key: key.clone() };
+        let level = context.state.feature_level();
+        let is_lock = |row: &RecordRow| {
+            row.is_lease_only()
+                || level.has(Feature::AddToEmptyLocks)
+                    && row.ends_with_lease()
+                    && row.value().is_empty()
+        };
         let value = match found {
-            Some(row) if !row.is_lease_only() => number(row.value()).ok_or_else(not_a_number)?,
+            Some(row) if !is_lock(row) => number(row.value()).ok_or_else(not_a_number)?,
             _ => 0,
         };
         let sum = i128::from(value) + i128::from(self.by);

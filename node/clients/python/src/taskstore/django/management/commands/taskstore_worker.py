@@ -1,7 +1,5 @@
 """The command `manage.py taskstore_worker`."""
 
-from __future__ import annotations
-
 import socket
 from functools import partial
 from typing import Any

@@ -1,3 +1,0 @@
-"""An alias of `taskstore.protocol.messages`, for existing imports."""
-
-from .protocol.messages import *

@@ -1,3 +1,0 @@
-"""An alias of `taskstore.client.watch`, for existing imports."""
-
-from .client.watch import *
