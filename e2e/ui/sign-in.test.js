@@ -156,7 +156,10 @@ for (const [proxy, namespace] of [
         .waitFor();
       await open("tasks", id);
       await page.getByText(`"task ${id}"`).waitFor();
-      for (const name of ["Cancel", "Retry", "Delete", "Delete the task"]) await click(name);
+      for (const name of ["Cancel", "Retry"]) await click(name);
+      // A delete that is confirmed before the retry has taken effect asks again.
+      await page.getByText("Waiting for a worker.").waitFor();
+      for (const name of ["Delete", "Delete the task"]) await click(name);
       await page.waitForURL(/#\/queues/);
     }
     const { tasks } = await app("GET", "queues/q/tasks?states=AVAILABLE");
