@@ -212,8 +212,11 @@ string_enum! {
         AdoptionBlocked,
         /// The PVCs were recreated, for example by Velero, so the members cannot restart. Use `recovery.fromClaims`.
         VolumesRecreated,
-        /// There is no leader, and members keep crashing on the log entry in `status.replayCrash`.
+        /// A restore, a standby or the members of a store without a leader keep crashing on the log entry in
+        /// `status.replayCrash`.
         ReplayCrashes,
+        /// There is no leader, because the members are still applying the log entry in the message.
+        SlowEntry,
         /// The recovery cannot stop before the entry in `recovery.stopBefore`. The volumes are unchanged.
         StopBeforeRejected,
         /// The data would not fit the lowered memory limit, so the rolling update waits.
@@ -482,7 +485,7 @@ impl Reason {
             | WaitingForAcknowledgement | MemberTooOld | VolumeRetired | VolumeGrowthRefused
             | OperationOverdue | ImageUnavailable | ItemsRejected | ReplayCrashes | StopBeforeRejected
             | DeploymentRejected | UpgradeBlocked | PredecessorFound => true,
-            Serving | NotInitialized | NoLeader | MembersNotReady | Deleting | Hibernated | QuorumAlive
+            Serving | NotInitialized | NoLeader | SlowEntry | MembersNotReady | Deleting | Hibernated | QuorumAlive
             | QuorumLost | NotObserved | Settled | Bootstrapping | Adopting | ScalingOut | ScalingIn
             | Replacing | Hibernating | RollingOut | Recovering | Restoring | Resizing | Healing
             | WaitingForPods | WaitingForPodDeletion | WaitingForMembers | WaitingForLeader

@@ -53,6 +53,13 @@ spec:
             summary: {{ include "taskstore.store" "has queue {{ $labels.queue_namespace }}/{{ $labels.queue }} at {{ $value | humanizePercentage }} of its {{ $labels.setting }}." }}
             description: At the limit, new tasks for this queue are rejected with QUEUE_FULL. Add workers, slow down the producers, or raise the limit.
             runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreQueueNearLimit") }}
+        - alert: TaskStoreSlowEntry
+          expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_slow_entry_seconds) > 30
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "has been applying one log entry on {{ $labels.pod }} for {{ $value | humanizeDuration }}." }}
+            description: The member serves nothing meanwhile. Do not restart it, because that repeats the work. The Ready condition names the entry.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreSlowEntry") }}
         # One slow call sets the gauge for 30 s.
         - alert: TaskStoreDiskStalled
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_stalled) > 0

@@ -53,9 +53,9 @@ impl<'a> Content<'a> {
 
     /// Makes its counts and state hash match the records.
     pub fn correct_header(&mut self) {
-        let (header, mut hash) = (&mut self.header, RowsHash::default());
+        let header = &mut self.header;
         (header.rows, header.payload_bytes) = (RowCounts::default(), 0);
-        hash.meta(&header.meta);
+        let mut hash = RowsHash::new(&header.meta);
         for Record { row, .. } in &self.records {
             hash.row(row);
             header.rows.add(row);

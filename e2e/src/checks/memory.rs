@@ -14,7 +14,7 @@ const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "
 const CARGO_TEST: &[&str] = &["test", "--workspace", "--test", "members"];
 const SAMPLE_TESTS: usize = 1;
 /// Parts of the names that no sample has: these take over a minute or run without a limit.
-const NOT_SAMPLED: &[&str] = &["with_faults", "overfull::", "quotas::"];
+const NOT_SAMPLED: &[&str] = &["with_faults", "claims::", "overfull::", "quotas::"];
 
 /// Runs the sample of tests that `seed` chooses, or all of them without one.
 pub async fn check(seed: Option<String>) -> Result<()> {

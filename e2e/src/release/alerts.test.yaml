@@ -106,6 +106,8 @@ tests:
       - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0x180}
       - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0x180}
       - {series: 'taskstore_disk_stalled{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 1x180}
+      - {series: 'taskstore_slow_entry_seconds{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+60x180}
+      - {series: 'taskstore_slow_entry_seconds{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 8x180}
       - {series: 'taskstore_raft_last_log_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
       - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
       - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0+500x180}
@@ -118,6 +120,7 @@ tests:
           - {labels: '{alertname="TaskStoreTasksFail", taskstore_dev_cluster="demo", queue="broken"}', value: 1}
           - {labels: '{alertname="TaskStoreDiskNearlyFull", taskstore_dev_cluster="demo", pod="demo-1"}', value: 1}
           - {labels: '{alertname="TaskStoreDiskStalled", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
+          - {labels: '{alertname="TaskStoreSlowEntry", taskstore_dev_cluster="demo", pod="demo-1"}', value: 1}
           - {labels: '{alertname="TaskStoreMemberBehind", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
     alert_rule_test:
       - alertname: TaskStoreTaskWaitsTooLong

@@ -77,6 +77,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "quorum-loss-two-survivors" => recovery::survivors::two_of_five;
         Product LocalCluster "replay-crashes-and-stop-before" => recovery::replay_crashes::stop_before;
         Product LocalCluster "replay-crashes-and-more-memory" => recovery::replay_crashes::more_memory;
+        Product LocalCluster "slow-entry-and-stop-before" => recovery::replay_crashes::slow_entry;
         Product LocalCluster "in-place-restore" => backup::in_place::point_in_time;
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;

@@ -75,10 +75,11 @@ impl Ports {
             grace: GRACE,
         };
         let (probed, refreshed) = (member.clone(), member.clone());
-        let apply_monitor = apply_monitor.clone();
+        let (live, slow) = (apply_monitor.clone(), apply_monitor.clone());
         let health = Health {
             runtime: Handle::current(),
-            applying: Arc::new(move || apply_monitor.clone().uses_cpu().boxed()),
+            applying: Arc::new(move || live.clone().uses_cpu().boxed()),
+            slow_entry: Arc::new(move || slow.clone().slow_entry().boxed()),
             readiness: Arc::new(move || probed.readiness()),
             metrics: metrics.clone(),
             refresh: Arc::new(move |metrics: &Metrics| refreshed.set_gauges(metrics)),

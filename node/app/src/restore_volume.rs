@@ -18,6 +18,7 @@ use std::time::Duration;
 use taskstore_proto::v1;
 
 use super::receipt::{facts_message, read_receipt, restore_dir, write_receipt};
+use super::termination_log::TerminationLog;
 use super::{disk, inspect, source_usage, standby};
 use backup::error::Error;
 use backup::layout::lineage;
@@ -54,6 +55,7 @@ async fn restore_and_inspect(
         member.health.enter(Phase::Blank);
         let log = Geometry::for_budget(member.config.log_budget_bytes);
         let successor = disk::successor(&member.config, log);
+        let reporter = ProgressReporter::with_observer(TerminationLog::open(&member.config));
         let fill = async {
             match request.follows {
                 true => {
@@ -63,12 +65,13 @@ async fn restore_and_inspect(
                         successor,
                         request,
                         member.config.log_budget_bytes,
+                        reporter,
                         member.restore.watch_promotion(),
                         report,
                     )
                     .await
                 }
-                false => fill_with_progress(member, volume, successor, request).await,
+                false => fill_with_progress(member, volume, successor, request, reporter).await,
             }
         };
         // These futures are too large for a thread's stack.
@@ -111,8 +114,8 @@ async fn fill_with_progress(
     volume: &Arc<Volume>,
     successor: Successor,
     request: &RestoreRequest,
+    reporter: ProgressReporter,
 ) -> Result<RestoreSummary, Error> {
-    let reporter = ProgressReporter::default();
     let mut progress = reporter.watch();
     let report = async {
         loop {

@@ -167,9 +167,8 @@ impl FormerMember {
         let started = begin_log(self.read, self.decision, options, hooks).await?;
         let (incarnation, logged) = (self.lineage.incarnation, started.log.last());
         let end = member.config.stop_before.as_ref().map(|entry| entry.index);
-        let path = member.config.termination_log.as_deref();
-        let termination_log = TerminationLog::open(path, self.lineage);
-        let applying = |index| termination_log.name(index);
+        let termination_log = TerminationLog::open(&member.config);
+        let applying = |index| termination_log.name(&self.lineage, index);
         let replayed = replay(snapshot, started.log, incarnation, bounds(), end, applying).await;
         termination_log.clear();
         let replayed =

@@ -25,10 +25,11 @@ pub async fn fill(
     successor: Successor,
     request: &RestoreRequest,
     log_budget_bytes: u64,
+    download: ProgressReporter,
     mut promotion: watch::Receiver<v1::PromoteRequest>,
     mut report: impl FnMut(v1::RestoreStatus),
 ) -> Result<RestoreSummary, Error> {
-    let (status, download) = (StatusReporter::default(), ProgressReporter::default());
+    let status = StatusReporter::default();
     let (mut statuses, mut downloads) = (status.watch(), download.watch());
     let spec = StandbySpec {
         primary: request.wanted.lineage.cluster_id.clone(),

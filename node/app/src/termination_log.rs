@@ -4,39 +4,52 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
 
+use backup::progress::ReplayObserver;
+use member::config::Config;
 use settings::entry_name::EntryName;
 use storage::identity::Lineage;
 
-pub struct TerminationLog {
-    file: Option<File>,
-    lineage: Lineage,
-}
+#[derive(Debug)]
+pub struct TerminationLog(Option<File>);
 
 impl TerminationLog {
     /// Only the kubelet creates the file, so nothing is written outside Kubernetes.
-    pub fn open(path: Option<&Path>, lineage: Lineage) -> TerminationLog {
+    pub fn open(config: &Config) -> TerminationLog {
         let open = |path| File::options().write(true).truncate(true).open(path).ok();
-        let file = path.and_then(open);
-        TerminationLog { file, lineage }
+        TerminationLog(config.termination_log.as_deref().and_then(open))
     }
 
     /// Indexes only grow, so each message covers the previous one.
-    pub fn name(&self, index: u64) {
-        let Some(file) = &self.file else { return };
-        let name = EntryName {
-            cluster_id: self.lineage.cluster_id.clone(),
-            incarnation: self.lineage.incarnation,
-            index,
-        };
-        let _ = file.write_all_at(name.termination_message().as_bytes(), 0);
+    pub fn name(&self, lineage: &Lineage, index: u64) {
+        if let Some(file) = &self.0 {
+            let message = entry_name(lineage, index).termination_message();
+            let _ = file.write_all_at(message.as_bytes(), 0);
+        }
     }
 
     /// Otherwise a later crash would blame an entry that was applied.
     pub fn clear(&self) {
-        if let Some(file) = &self.file {
+        if let Some(file) = &self.0 {
             let _ = file.set_len(0);
         }
+    }
+}
+
+impl ReplayObserver for TerminationLog {
+    fn applying(&self, lineage: &Lineage, index: u64) {
+        self.name(lineage, index);
+    }
+
+    fn idle(&self) {
+        self.clear();
+    }
+}
+
+pub fn entry_name(lineage: &Lineage, index: u64) -> EntryName {
+    EntryName {
+        cluster_id: lineage.cluster_id.clone(),
+        incarnation: lineage.incarnation,
+        index,
     }
 }

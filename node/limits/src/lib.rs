@@ -142,6 +142,8 @@ pub const RESERVATION_MEMBERS_MAX: u32 = 64;
 pub const TICK_ITEMS_MAX: usize = 10_000;
 /// The most steps that a workflow may have to be read or changed as a whole, which blocks apply.
 pub const WORKFLOW_STEPS_MAX: usize = 100_000;
+/// The completed cleanup steps through which a stopped step looks for the one that failed.
+pub const CLEANUP_CHAIN_STEPS_MAX: usize = 64;
 
 /// The lease time between the state hashes that members report. Versions that differ in it cannot be compared.
 pub const STATE_HASH_INTERVAL_MS: u64 = 60_000;
@@ -158,8 +160,8 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = scaled(1 << 20);
 /// Commands batched into one Raft entry, and their size.
 pub const ENTRY_COMMANDS_MAX: usize = 1_024;
 pub const ENTRY_COMMAND_BYTES_MAX: usize = scaled(1 << 20);
-/// Tasks that the claims of one entry may return. The leader holds them until the whole entry is applied.
-pub const ENTRY_CLAIMED_TASKS_MAX: usize = 100_000;
+/// Rows that the commands of one entry may reach without naming them, such as the tasks that its claims return.
+pub const ENTRY_WEIGHT_MAX: usize = 100_000;
 /// Entries that the leader has in flight.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// Minimum number of commands for an entry to start while others are in flight.

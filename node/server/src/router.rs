@@ -22,7 +22,7 @@ use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
 use crate::http::routes::{RouteMatch, route};
 use crate::http::session;
-use crate::net::backpressure::ResponseBody;
+use crate::net::backpressure::{Delivery, ResponseBody};
 use crate::net::body::{self, MeteredBody, UNARY_BYTES};
 use crate::net::connection::ConnectionState;
 use crate::net::handler::Handler;
@@ -141,8 +141,11 @@ impl ClientPort {
                 return Err(problem);
             }
         };
-        let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
-            || operation.is_some_and(|it| it.is_read);
+        let delivery = match (&target, operation) {
+            (Target::Sqs, _) => sqs::delivery(request.headers()),
+            (_, Some(operation)) => operation.delivery,
+            (_, None) => Delivery::Optional,
+        };
         let (head, body) = request.into_parts();
         let body = MeteredBody {
             body,
@@ -177,14 +180,15 @@ impl ClientPort {
                 }
                 Target::Sqs => {
                     let is_https = matches!(self.origin_check, OriginCheck::Https);
-                    buffer(sqs::serve(&dispatcher, is_https, request).await?).await
+                    buffer(sqs::serve(&dispatcher, &self.transcoder, is_https, request).await?)
+                        .await
                 }
             }
         };
         let result = port::with_timeout(response).await;
         drop(request_permit);
         let (head, bytes) = result?.into_parts();
-        let permit = self.responses.take(bytes.len(), is_read, &connection)?;
+        let permit = self.responses.take(bytes.len(), delivery, &connection)?;
         let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
         let response = ResponseBody::new(bytes, permit, trailers);
         Ok(Response::from_parts(head, Body::new(response)))
@@ -193,7 +197,9 @@ impl ClientPort {
     /// The conflicting record may be large, so it needs memory and CPU time like any response.
     async fn conflict_response(&self, problem: Problem) -> ApiResult<http::Response<Bytes>> {
         let bytes = problem.record.as_ref().map_or(0, |it| it.value.len());
-        let _permit = self.dispatcher.reserve_response(bytes, true)?;
+        let _permit = self
+            .dispatcher
+            .reserve_response(bytes, Delivery::Optional)?;
         let write = move || problem.into_response();
         buffer(self.transcoder.run(bytes, write).await?).await
     }

@@ -14,21 +14,26 @@
 //! One dispatcher task owns all waiters. It reserves available tasks for the claims in flight, so a thousand waiters
 //! for one new task cost one entry. When this member loses leadership, all waiters fail at once.
 //!
+//! A claim is proposed only once the memory for its response is reserved, so a burst waits without holding leases. Calls
+//! with the same claim id take turns, so that the state shows what each can return.
+//!
 //! Claimed tasks are handed over in a `Grant`. Dropping it releases them, unless another call with the same claim id
 //! delivers them. If a response is lost after the leader has sent it, its leases simply expire.
 
 mod expected;
 mod grant;
+mod memory;
 mod parked;
 mod reservations;
 
+use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, unfold};
 use futures::{StreamExt, poll};
@@ -36,13 +41,16 @@ use taskstore_wire::quiet::Branch;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-pub use self::grant::Grant;
 use self::grant::{Call, Calls, ClaimKey};
+pub use self::grant::{Grant, lease_of, settle_all};
+use self::memory::ResponseMemory;
+pub use self::memory::{MEMORY_RETRY, MEMORY_WAIT};
 use self::parked::Parked;
 use self::reservations::{Reservation, Reservations};
 use crate::error::{AttemptError, flatten, overloaded};
 use crate::fast_map::FastMap;
-use crate::proposer::{self, Hold, Proposer};
+use crate::pool::{Permit, Pool};
+use crate::proposer::{self, Admitted, Hold, Proposer};
 use crate::request::Error;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
@@ -87,6 +95,7 @@ impl Claims {
         consensus: Consensus,
         state: Arc<SharedState>,
         proposer: Proposer,
+        pool: Arc<Pool>,
         parked_max: usize,
     ) -> Claims {
         let (waiters, incoming) = mpsc::channel(ARRIVALS_MAX);
@@ -96,6 +105,7 @@ impl Claims {
             consensus,
             state,
             proposer: proposer.clone(),
+            memory: ResponseMemory::new(pool),
             parked: Parked::default(),
             parked_max,
             reservations: Reservations::default(),
@@ -124,16 +134,16 @@ impl Claims {
     pub(super) fn queue_ahead(
         &self,
         command: &Command,
-        encoded: Bytes,
+        admitted: Admitted,
     ) -> Result<proposer::Receiver, Error> {
         let tasks = match self.parked() {
             0 => Vec::new(),
             _ => expected::created_by(command),
         };
         if tasks.is_empty() {
-            return self.proposer.queue(encoded);
+            return self.proposer.queue(admitted);
         }
-        let (outcome, hold) = self.proposer.queue_held(encoded)?;
+        let (outcome, hold) = self.proposer.queue_held(admitted)?;
         // If the channel is full, the claims are proposed once the tasks exist.
         let _ = self.expected.try_send(Expected { tasks, hold });
         Ok(outcome)
@@ -167,10 +177,14 @@ fn too_many_waiters(limit: usize) -> Error {
 }
 
 impl Waiter {
-    fn respond(self, tasks: Vec<Claimed>, committed: bool) {
+    fn respond(self, tasks: Vec<Claimed>, memory: Option<Permit>) {
         // If the caller has disconnected, the grant is dropped here, which releases the tasks.
-        let grant = Grant::new(tasks, committed, self.call);
-        let _ = self.reply.send(Ok(grant));
+        let _ = self.reply.send(Ok(Grant::new(tasks, memory, self.call)));
+    }
+
+    /// For a claim that is not in the log.
+    fn respond_empty(self) {
+        let _ = self.reply.send(Ok(Grant::uncommitted(self.call)));
     }
 
     fn reject(self, failure: AttemptError) {
@@ -178,23 +192,47 @@ impl Waiter {
     }
 }
 
-struct InFlight {
+/// A claim on its way to the log.
+struct Sent {
     id: u64,
     waiter: Waiter,
+    /// Only a repeated claim reserves no tasks.
     reservation: Option<Reservation>,
+}
+
+struct InFlight {
+    sent: Sent,
+    memory: Option<Permit>,
     outcome: Result<Outcome, AttemptError>,
+}
+
+async fn in_flight(
+    sent: Sent,
+    memory: Option<Permit>,
+    proposed: Result<proposer::Receiver, Error>,
+) -> InFlight {
+    let outcome = match proposed {
+        Ok(outcome) => flatten(outcome.await),
+        Err(error) => Err(AttemptError::Final(error)),
+    };
+    InFlight {
+        sent,
+        memory,
+        outcome,
+    }
 }
 
 struct Dispatcher {
     consensus: Consensus,
     state: Arc<SharedState>,
     proposer: Proposer,
+    memory: Arc<ResponseMemory>,
     parked: Parked,
     parked_max: usize,
     reservations: Reservations,
     in_flight: FuturesUnordered<BoxFuture<'static, InFlight>>,
-    /// The number of entries in flight for each claim id.
-    proposed: FastMap<ClaimKey, u32>,
+    /// For each claim id in flight, the calls that wait for their turn.
+    proposed: FastMap<ClaimKey, VecDeque<Sent>>,
     /// Polls `in_flight`.
     outcomes: Branch,
     next_id: u64,
@@ -280,7 +318,7 @@ impl Dispatcher {
             .state
             .read(|state| state.holds_claim(&claim.namespace, &claim.claim_id));
         waiter.call.is_repeat = held;
-        // The log preserves order, so this claim gets the same tasks as the earlier one.
+        // It follows the earlier claim into the log, and so gets the same tasks.
         if held || self.proposed.contains_key(waiter.call.claim()) {
             self.propose(id, waiter, None);
             return;
@@ -299,7 +337,7 @@ impl Dispatcher {
         if let Some((tasks, queue)) = ready {
             self.send(id, waiter, queue, (tasks, false));
         } else if waiter.deadline <= Instant::now() {
-            waiter.respond(Vec::new(), false);
+            waiter.respond_empty();
         } else {
             // A worker that runs a suspect would keep deferring the next one, which an idle worker could take.
             let id = match self.state.read(|state| state.defers_suspects(claim)) {
@@ -360,7 +398,7 @@ impl Dispatcher {
             return 0;
         }
         if waiter.call.is_obsolete() {
-            waiter.respond(Vec::new(), false);
+            waiter.respond_empty();
             return 0;
         }
         let tasks = tasks.min(u64::from(waiter.claim.max_tasks));
@@ -379,48 +417,72 @@ impl Dispatcher {
         }
     }
 
-    /// Only a repeated claim reserves no tasks.
     fn propose(&mut self, id: u64, waiter: Waiter, reservation: Option<Reservation>) {
-        let proposed = self
-            .proposer
-            .propose_claim(&waiter.claim, reservation.is_none());
-        let claim = waiter.call.claim().clone();
-        *self.proposed.entry(claim).or_default() += 1;
-        let flight = Box::pin(async move {
-            let outcome = match proposed {
-                Ok(outcome) => flatten(outcome.await),
-                Err(error) => Err(AttemptError::Final(error)),
-            };
-            InFlight {
-                id,
-                waiter,
-                reservation,
-                outcome,
+        let turns = self.proposed.entry(waiter.call.claim().clone());
+        let sent = Sent {
+            id,
+            waiter,
+            reservation,
+        };
+        match turns {
+            Entry::Occupied(mut turns) => turns.get_mut().push_back(sent),
+            Entry::Vacant(turns) => {
+                turns.insert(VecDeque::new());
+                self.start(sent);
             }
-        });
+        }
+    }
+
+    fn start(&mut self, mut sent: Sent) {
+        let claim = &sent.waiter.claim;
+        let bytes = self.state.read(|state| state.forecast_claim_bytes(claim)) as usize;
+        let command = Command::Claim(claim.clone());
+        let flight: BoxFuture<'_, _> = match self.memory.try_reserve(bytes) {
+            // An early claim must be queued at once, to share the entry of its create.
+            Ok(memory) => Box::pin(in_flight(sent, memory, self.proposer.propose(command))),
+            Err(_) => {
+                let (memory, proposer) = (self.memory.clone(), self.proposer.clone());
+                Box::pin(async move {
+                    let Waiter {
+                        deadline, reply, ..
+                    } = &mut sent.waiter;
+                    match memory.reserve(bytes, *deadline, reply.closed()).await {
+                        Ok(memory) => in_flight(sent, memory, proposer.propose(command)).await,
+                        Err(error) => in_flight(sent, None, Err(error.into())).await,
+                    }
+                })
+            }
+        };
         self.in_flight.push(flight);
         self.outcomes.mark_woken();
     }
 
     /// Handles an applied claim, and offers the tasks that it did not take to other waiters.
     fn complete(&mut self, done: InFlight) {
-        let queue = done.reservation.as_ref().map(|one| one.queue.clone());
+        let queue = done.sent.reservation.as_ref().map(|one| one.queue.clone());
+        let claim = done.sent.waiter.call.claim().clone();
+        let next = self.proposed.get_mut(&claim).and_then(VecDeque::pop_front);
+        match next {
+            Some(next) => self.start(next),
+            None => drop(self.proposed.remove(&claim)),
+        }
         self.respond_or_park(done);
         self.dispatch(queue);
     }
 
-    fn respond_or_park(&mut self, done: InFlight) {
-        if let Some(proposed) = self.proposed.get_mut(done.waiter.call.claim()) {
-            *proposed -= 1;
-            if *proposed == 0 {
-                self.proposed.remove(done.waiter.call.claim());
-            }
-        }
+    fn respond_or_park(
+        &mut self,
+        InFlight {
+            sent: done,
+            memory,
+            outcome,
+        }: InFlight,
+    ) {
         if let Some(reservation) = done.reservation {
-            let got_none = matches!(&done.outcome, Ok(Outcome::Claimed(tasks)) if tasks.is_empty());
+            let got_none = matches!(&outcome, Ok(Outcome::Claimed(tasks)) if tasks.is_empty());
             self.reservations.end(reservation, got_none);
         }
-        match done.outcome {
+        match outcome {
             Ok(Outcome::Claimed(tasks)) => {
                 if !tasks.is_empty() {
                     self.propose_duplicates(&done.waiter.call);
@@ -430,7 +492,7 @@ impl Dispatcher {
                     // Another of the claim's queues may have received a task in the meantime.
                     true => self.send_or_park(done.id, done.waiter),
                     false if may_wait => done.waiter.reject(AttemptError::NotLeader),
-                    false => done.waiter.respond(tasks, true),
+                    false => done.waiter.respond(tasks, memory),
                 }
             }
             Ok(other) => {
@@ -444,7 +506,7 @@ impl Dispatcher {
     fn expire_waiters(&mut self) {
         let now = Instant::now();
         while let Some(waiter) = self.parked.take_expired(now) {
-            waiter.respond(Vec::new(), false);
+            waiter.respond_empty();
         }
     }
 

@@ -70,6 +70,8 @@ gauges! {
     last_log_index: "raft_last_log_index", "Index of the last entry in the log";
     committed_index: "raft_committed_index", "Index of the last committed entry";
     applied_index: "raft_applied_index", "Index of the last applied entry";
+    slow_entry_index: "slow_entry_index", "Index of the entry that this member has been applying for over 5 s; 0 if there is none";
+    slow_entry_age: "slow_entry_seconds", "How long it has been applying that entry";
     snapshot_index: "raft_snapshot_index", "Index of the newest snapshot";
     log_bytes: "log_bytes", "Size of the log on disk, including preallocated segments";
     log_live_bytes: "log_live_bytes", "Size of the log entries that have not been purged";

@@ -7,7 +7,8 @@
 //! | Claims, settles and extends | 15/16 of the pool | 16/16 |
 //! | Everything else | 10/16 for the class, 15/16 of the pool | 11/16 and 15/16 |
 //!
-//! So producers leave room for workers. One client gets seven eighths of what the others leave below a mark.
+//! So producers leave room for workers. One client gets seven eighths of what the others leave below a mark. The
+//! responses of claims are reserved before their client is known, so all workers count as one client for them.
 //!
 //! Under overload, smaller requests take freed memory before a large one fits. So a large request may exceed its marks
 //! while no other of about its size is in flight. Such loans hold at most 3/16 of the pool.
@@ -35,13 +36,15 @@ pub enum Priority {
     Normal,
     /// Requests that drain the store.
     Worker,
+    /// The response of a claim, which is in the class of workers.
+    Claim,
 }
 
 #[derive(Debug)]
 pub struct Pool {
     bytes_max: usize,
     total: Usage,
-    /// The part of the total that was reserved with [`Priority::Worker`].
+    /// The part of the total that was reserved in the class of workers.
     workers: Usage,
     /// The part that was lent. It counts against neither class.
     loans: Usage,
@@ -101,10 +104,9 @@ impl Pool {
         self.total.0.load(Relaxed).max(0) as usize
     }
 
-    /// Whether the pool is above a mark for large reservations with [`Priority::Normal`].
-    pub fn is_crowded(&self) -> bool {
-        let usage = (self.total.0.load(Relaxed), 0);
-        !self.admits(usize::MAX, Priority::Normal, usage)
+    pub fn exhausted(&self) -> Exhausted {
+        let bytes_max = self.bytes_max;
+        Exhausted { bytes_max }
     }
 
     /// Returns an empty permit, whose bytes will also count against `client`.
@@ -131,6 +133,22 @@ impl Pool {
         permit.grow_to(bytes, priority).map(|()| permit)
     }
 
+    /// Reserves the copies of a response, unless it is small. `reserved` is what the caller has for it already.
+    #[inline]
+    pub fn reserve_response(
+        self: &Arc<Self>,
+        bytes: usize,
+        reserved: Option<Permit>,
+        priority: Priority,
+    ) -> Result<Option<Permit>, Exhausted> {
+        if bytes <= SMALL_RESPONSE_BYTES {
+            return Ok(None);
+        }
+        let mut permit = reserved.unwrap_or_else(|| self.permit(None));
+        permit.grow_to(RESPONSE_COPIES * bytes, priority)?;
+        Ok(Some(permit))
+    }
+
     /// Counts bytes without a permit and without a check. The caller must `release` them.
     pub(crate) fn charge(&self, bytes: usize) {
         self.total.0.fetch_add(bytes as isize, Relaxed);
@@ -140,17 +158,25 @@ impl Pool {
         self.total.0.fetch_sub(bytes as isize, Relaxed);
     }
 
-    fn admits(&self, bytes: usize, priority: Priority, (total, own): (isize, isize)) -> bool {
+    /// `total` and `own` already include the `more` bytes of a permit that grows to `bytes`.
+    fn admits(
+        &self,
+        (bytes, more): (usize, isize),
+        priority: Priority,
+        (total, own): (isize, isize),
+    ) -> bool {
         let is_small = usize::from(bytes <= SMALL_RESERVATION_BYTES);
         // The same as `own <= 7/8 * (mark - others)`.
-        let is_below = |used: isize, sixteenths: usize| {
+        let is_below = |used: isize, own: isize, sixteenths: usize| {
             used + own / 7 <= (self.bytes_max / 16 * sixteenths) as isize
         };
+        let workers = || self.workers.0.load(Relaxed);
         match priority {
-            Priority::Worker => is_below(total, 15 + is_small),
+            Priority::Worker => is_below(total, own, 15 + is_small),
+            Priority::Claim => is_below(total, workers() + more, 15),
             Priority::Normal => {
-                let others = self.workers.0.load(Relaxed) + self.loans.0.load(Relaxed);
-                is_below(total - others, 10 + is_small) && is_below(total, 15)
+                let others = workers() + self.loans.0.load(Relaxed);
+                is_below(total - others, own, 10 + is_small) && is_below(total, own, 15)
             }
         }
     }
@@ -161,26 +187,24 @@ impl Permit {
     /// request can be served at any memory limit.
     #[inline]
     pub fn grow_to(&mut self, bytes: usize, priority: Priority) -> Result<(), Exhausted> {
-        let bytes_max = self.pool.bytes_max;
-        let more = bytes.min(bytes_max / 2) as isize - self.bytes;
+        let more = bytes.min(self.pool.bytes_max / 2) as isize - self.bytes;
         if more <= 0 {
             return Ok(());
         }
         let usage = self.add(more);
         let is_large = priority == Priority::Normal && bytes > SMALL_RESERVATION_BYTES;
         let size = is_large.then(|| bytes.ilog2() as u8);
-        if self.pool.admits(bytes, priority, usage)
+        if self.pool.admits((bytes, more), priority, usage)
             || size.is_some_and(|size| self.borrow(more, size))
         {
             self.set_size(size);
-            if priority == Priority::Worker {
-                self.worker_bytes += more;
-                self.pool.workers.0.fetch_add(more, Relaxed);
+            if priority != Priority::Normal {
+                self.count_for_workers(more);
             }
             return Ok(());
         }
         self.add(-more);
-        Err(Exhausted { bytes_max })
+        Err(self.pool.exhausted())
     }
 
     /// Tries to turn the last `more` bytes into a loan.
@@ -215,6 +239,18 @@ impl Permit {
     pub fn force(mut self, bytes: usize) -> Permit {
         self.add(bytes as isize);
         self
+    }
+
+    /// Like `force`, in the class of workers.
+    pub fn force_for_worker(mut self, bytes: usize) -> Permit {
+        self.count_for_workers(bytes as isize);
+        self.force(bytes)
+    }
+
+    #[inline]
+    fn count_for_workers(&mut self, bytes: isize) {
+        self.worker_bytes += bytes;
+        self.pool.workers.0.fetch_add(bytes, Relaxed);
     }
 
     /// Gives back bytes of another permit until this one is dropped, because another limit covers them meanwhile.
@@ -345,6 +381,17 @@ mod tests {
         assert!(create.is_ok());
         drop((held, create));
         assert_eq!(fill(&pool, None, MIB, Priority::Normal).len(), 40);
+    }
+
+    #[test]
+    fn the_responses_of_claims_leave_room_for_producers() {
+        let pool = Pool::new(64 * MIB);
+        let held = fill(&pool, None, MIB, Priority::Claim);
+        assert_eq!(held.len(), 52);
+        assert!(
+            pool.reserve(None, REQUEST_COPIES * MIB, Priority::Normal)
+                .is_ok()
+        );
     }
 
     #[test]

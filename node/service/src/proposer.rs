@@ -20,11 +20,12 @@ use crate::metrics::Metrics;
 use crate::pool::Pool;
 use crate::request::Error;
 use limits::{
-    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, ENTRY_CLAIMED_TASKS_MAX, ENTRY_COMMAND_BYTES_MAX,
-    ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_MAX,
+    COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, ENTRY_WEIGHT_MAX,
+    PROPOSALS_WAITING_MAX,
 };
 use raft::consensus::{Consensus, ProposeError};
-use state::commands::{Claim, Command, Entry, Outcome};
+use state::commands::{Command, Entry, Outcome};
+use storage::shared_state::SharedState;
 use storage::types::{EntryBytes, Outcomes};
 
 /// How long entries may be in flight before the leader checks whether it has lost its quorum.
@@ -35,10 +36,14 @@ const LOG_FULL_PAUSE: Duration = Duration::from_millis(20);
 type Reply = oneshot::Sender<Result<Outcome, ProposeError>>;
 pub type Receiver = oneshot::Receiver<Result<Outcome, ProposeError>>;
 
+/// A command that may be queued.
+pub struct Admitted {
+    pub encoded: Bytes,
+    weight: usize,
+}
+
 struct Proposal {
-    command: Bytes,
-    /// The most tasks that its outcome can have, if it is a claim.
-    claimed_tasks: usize,
+    command: Admitted,
     /// Closes when the command's `Hold` is dropped.
     held: Option<oneshot::Receiver<()>>,
     reply: Reply,
@@ -55,6 +60,7 @@ pub struct Proposer {
     /// Commands count against it until they go into an entry, even if their caller has gone.
     pool: Arc<Pool>,
     level_gate: Arc<LevelGate>,
+    state: Arc<SharedState>,
     pipeline: Arc<Pipeline>,
 }
 
@@ -64,6 +70,7 @@ impl Proposer {
         consensus: Consensus,
         clock: Clock,
         level_gate: Arc<LevelGate>,
+        state: Arc<SharedState>,
         pool: Arc<Pool>,
         metrics: Arc<Metrics>,
     ) -> Proposer {
@@ -81,6 +88,7 @@ impl Proposer {
             queue,
             pool,
             level_gate,
+            state,
             pipeline,
         }
     }
@@ -88,55 +96,52 @@ impl Proposer {
     /// Queues a command. The receiver gets its outcome once this member has applied it. An error means that nothing was
     /// appended: the queue is full, the command is too large, or the store's feature level does not allow it.
     pub fn propose(&self, command: Command) -> Result<Receiver, Error> {
-        self.queue(self.encode(&command, None)?)
+        self.queue(self.admit(&command, None)?)
     }
 
-    /// Like `propose`. A repeated claim gets all tasks of its claim id, however few it asks for.
-    pub fn propose_claim(&self, claim: &Claim, is_repeat: bool) -> Result<Receiver, Error> {
-        let claimed_tasks = match is_repeat {
-            true => BATCH_ITEMS_MAX,
-            false => claim.max_tasks as usize,
-        };
-        let command = self.encode(&Command::Claim(claim.clone()), None)?;
-        self.send(command, claimed_tasks, None)
-    }
-
-    /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
-    pub fn encode(&self, command: &Command, encoded: Option<Bytes>) -> Result<Bytes, Error> {
+    /// Checks, weighs and encodes a command. `encoded` is its encoding if a peer has already supplied one.
+    pub fn admit(&self, command: &Command, encoded: Option<Bytes>) -> Result<Admitted, Error> {
         self.level_gate.admit_command(command)?;
-        let command = encoded.unwrap_or_else(|| command.encode().into());
-        if command.len() > COMMAND_BYTES_MAX {
-            let bytes = command.len();
+        let encoded = encoded.unwrap_or_else(|| command.encode().into());
+        if encoded.len() > COMMAND_BYTES_MAX {
+            let bytes = encoded.len();
             let bound = format!("{COMMAND_BYTES_MAX} bytes per call, got {bytes}");
             return Err(Error::TooLarge { bound });
         }
-        Ok(command)
+        let weight = match command.is_light() {
+            true => 0,
+            false => self
+                .state
+                .read(|state| state.weigh(command))
+                .map_err(|limit| {
+                    let bound = limit.to_string();
+                    Error::TooLarge { bound }
+                })?,
+        };
+        Ok(Admitted { encoded, weight })
     }
 
-    /// Queues a command that `encode` has returned.
-    pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
-        self.send(command, 0, None)
+    pub fn queue(&self, command: Admitted) -> Result<Receiver, Error> {
+        self.send(command, None)
     }
 
     /// Like `queue`. All later commands wait for the hold too, so drop it soon.
-    pub(crate) fn queue_held(&self, command: Bytes) -> Result<(Receiver, Hold), Error> {
+    pub(crate) fn queue_held(&self, command: Admitted) -> Result<(Receiver, Hold), Error> {
         let (release, held) = oneshot::channel();
-        let outcome = self.send(command, 0, Some(held))?;
+        let outcome = self.send(command, Some(held))?;
         Ok((outcome, Hold { _release: release }))
     }
 
     fn send(
         &self,
-        command: Bytes,
-        claimed_tasks: usize,
+        command: Admitted,
         held: Option<oneshot::Receiver<()>>,
     ) -> Result<Receiver, Error> {
         let slot = self.queue.try_reserve().map_err(|_| too_many_proposals())?;
         let (reply, outcome) = oneshot::channel();
-        self.pool.charge(command.len());
+        self.pool.charge(command.encoded.len());
         slot.send(Proposal {
             command,
-            claimed_tasks,
             held,
             reply,
         });
@@ -199,7 +204,7 @@ async fn run(
         overflow = fill_batch(&mut waiting, &mut batch);
         let (commands, replies): (Vec<Bytes>, Vec<Reply>) = batch
             .into_iter()
-            .map(|proposal| (proposal.command, proposal.reply))
+            .map(|proposal| (proposal.command.encoded, proposal.reply))
             .unzip();
         let bytes = commands.iter().map(Bytes::len).sum();
         pool.release(bytes);
@@ -270,13 +275,14 @@ fn fill_batch(
     waiting: &mut mpsc::Receiver<Proposal>,
     batch: &mut Vec<Proposal>,
 ) -> Option<Proposal> {
-    let mut bytes: usize = batch.iter().map(|proposal| proposal.command.len()).sum();
-    let mut claimed_tasks: usize = batch.iter().map(|proposal| proposal.claimed_tasks).sum();
+    let commands = batch.iter().map(|proposal| &proposal.command);
+    let mut bytes: usize = commands.clone().map(|it| it.encoded.len()).sum();
+    let mut weight: usize = commands.map(|it| it.weight).sum();
     while batch.len() < ENTRY_COMMANDS_MAX {
         let Ok(next) = waiting.try_recv() else { break };
-        bytes += next.command.len();
-        claimed_tasks += next.claimed_tasks;
-        if bytes > ENTRY_COMMAND_BYTES_MAX || claimed_tasks > ENTRY_CLAIMED_TASKS_MAX {
+        bytes += next.command.encoded.len();
+        weight += next.command.weight;
+        if bytes > ENTRY_COMMAND_BYTES_MAX || weight > ENTRY_WEIGHT_MAX {
             return Some(next);
         }
         batch.push(next);

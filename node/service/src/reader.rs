@@ -15,7 +15,7 @@ pub use self::repairs::Repairs;
 use crate::clock::now_ms;
 use crate::error::{AttemptError, unavailable, unreadable};
 use crate::gate::{Gate, RequestClass};
-use crate::pool::{Exhausted, Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
+use crate::pool::{Exhausted, Permit, Pool, Priority};
 use crate::recent_stats::RecentStats;
 use crate::request::{
     Error, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
@@ -167,18 +167,19 @@ impl Reader {
         })
     }
 
-    /// Reserves memory for a response with these tasks and their payloads, unless it is small.
+    /// Reserves memory for a response with these tasks and their payloads, unless it is small. `reserved` is what the
+    /// caller has for it already.
     pub fn reserve<'a>(
         &self,
         tasks: impl Iterator<Item = &'a TaskView>,
+        reserved: Option<Permit>,
         priority: Priority,
     ) -> Result<Option<Permit>, Exhausted> {
         let bytes_of = |TaskView { task, .. }: &TaskView| {
             RESPONSE_ROW_BYTES + task.payload_bytes as usize + task.result.len()
         };
-        let bytes: usize = tasks.map(bytes_of).sum();
-        let reserve = || self.pool.reserve(None, RESPONSE_COPIES * bytes, priority);
-        (bytes > SMALL_RESPONSE_BYTES).then(reserve).transpose()
+        self.pool
+            .reserve_response(tasks.map(bytes_of).sum(), reserved, priority)
     }
 
     /// The payloads hold `permit` until the response is encoded. A payload is `None` if its task no longer has one, or if
@@ -225,7 +226,7 @@ impl Reader {
     /// A task whose payload is gone has finished in the meantime and is read again, so that an unfinished task is never
     /// returned without its payload.
     pub async fn attach_payloads(&self, tasks: &mut [TaskView]) -> Result<(), AttemptError> {
-        let permit = self.reserve(tasks.iter(), Priority::Normal);
+        let permit = self.reserve(tasks.iter(), None, Priority::Normal);
         let permit = permit.map_err(Error::from)?;
         let payloads = self.payloads(tasks.iter(), permit).await?;
         for (view, payload) in tasks.iter_mut().zip(payloads) {

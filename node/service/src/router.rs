@@ -7,14 +7,18 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::claims::{lease_of, settle_all};
 use crate::error::{AttemptError, no_leader, unavailable};
 use crate::gate::{Gate, RequestClass};
 use crate::leader::Leader;
 use crate::peer;
+use crate::pool::Priority;
 use crate::request::{Error, Request, Response, UnavailableCause};
 use crate::space::is_for_space;
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{ForwardError, Peers};
+use state::commands::{Claimed, SettleAction};
+use state::model::{Name, TaskView};
 use storage::types::MemberId;
 
 /// How long a request waits for a leader before it fails with `NoLeader`.
@@ -158,10 +162,56 @@ impl Router {
         deadline: Instant,
         (role, seen): (&mut watch::Receiver<Role>, Role),
     ) -> Result<Response, AttemptError> {
+        let response = async {
+            match (
+                request.content().0,
+                self.forward(to, request, deadline).await?,
+            ) {
+                (Request::Claim { claim, .. }, Response::Claimed(tasks)) => {
+                    self.accept_claimed(to, &claim.namespace, tasks, deadline)
+                        .await
+                }
+                (_, response) => Ok(response),
+            }
+        };
         tokio::select! {
-            response = self.forward(to, request, deadline) => response,
+            response = response => response,
             Ok(_) = role.wait_for(|now| *now != seen) => {
                 Err(AttemptError::Unknown("the leader changed during the request".into()))
+            }
+        }
+    }
+
+    /// Reserves this member's memory for a forwarded claim's response, after which it is always sent. Without memory, the
+    /// tasks go back to the leader, which uses up no attempt.
+    async fn accept_claimed(
+        &self,
+        to: Option<MemberId>,
+        namespace: &Name,
+        mut tasks: Vec<Claimed<TaskView>>,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
+        let views = tasks.iter().map(|one| &one.task);
+        match self.leader.reader.reserve(views, None, Priority::Claim) {
+            Ok(permit) => {
+                if let Some((permit, first)) = permit.zip(tasks.first_mut()) {
+                    let payload = &mut first.task.task.payload;
+                    *payload = permit.attach(std::mem::take(payload));
+                }
+                Ok(Response::Claimed(tasks))
+            }
+            Err(exhausted) => {
+                let leases = tasks
+                    .into_iter()
+                    .filter_map(|one| lease_of(namespace, &one));
+                let release = Request::Write(settle_all(leases, SettleAction::Release));
+                // A retry gets the same tasks, or finds them released.
+                match Box::pin(self.forward(to, &release, deadline)).await {
+                    Ok(_) => Err(Error::from(exhausted).into()),
+                    Err(_) => Err(AttemptError::Unknown(
+                        "the claimed tasks could not be released".into(),
+                    )),
+                }
             }
         }
     }

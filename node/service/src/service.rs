@@ -75,6 +75,7 @@ impl Service {
             consensus.clone(),
             clock.clone(),
             level_gate.clone(),
+            state.clone(),
             pool.clone(),
             metrics,
         );
@@ -82,6 +83,7 @@ impl Service {
             consensus.clone(),
             state.clone(),
             proposer.clone(),
+            pool.clone(),
             long_polls_max,
         );
         // The client port limits its own long polls. The leader also holds those that followers forward.

@@ -1,9 +1,11 @@
-//! The name of a log entry, as a crashed member reports it and as a recovery that stops before it takes it.
+//! The name of a log entry, as a crashed or stalled member reports it, and as a recovery that stops before it takes it.
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 const TERMINATION_PREFIX: &str = "replaying entry ";
+const SLOW_PREFIX: &str = "the member is still applying log entry ";
 
 /// Written as `CLUSTER_ID/INCARNATION/INDEX`. A bare index that was left in a manifest would cut a later recovery.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,6 +30,17 @@ impl EntryName {
         // The kubelet may put the container runtime's own message first.
         let (_, name) = message.rsplit_once(TERMINATION_PREFIX)?;
         name.trim_end().parse().ok()
+    }
+
+    /// The response of `/ready` while this entry is slow.
+    pub fn slow_message(&self, age: Duration) -> String {
+        format!("{SLOW_PREFIX}{self} after {} s\n", age.as_secs())
+    }
+
+    /// Returns `None` for any other response.
+    pub fn from_slow_message(message: &str) -> Option<EntryName> {
+        let (name, _) = message.strip_prefix(SLOW_PREFIX)?.split_once(' ')?;
+        name.parse().ok()
     }
 }
 
@@ -67,6 +80,14 @@ mod tests {
             assert_eq!(read.as_ref(), Some(&name));
         }
         assert_eq!(EntryName::from_termination_message("9f1c-77/2/4711"), None);
+    }
+
+    #[test]
+    fn a_name_is_read_back_from_the_response_of_a_slow_member() {
+        let name: EntryName = "9f1c-77/2/4711".parse().unwrap();
+        let message = name.slow_message(Duration::from_secs(9));
+        assert_eq!(EntryName::from_slow_message(&message), Some(name));
+        assert_eq!(EntryName::from_slow_message("the member is fenced\n"), None);
     }
 
     #[test]

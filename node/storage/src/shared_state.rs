@@ -219,7 +219,7 @@ impl SharedState {
         let outcomes = steps.into_iter().map(|step| {
             let (index, interval) = (step.log_id.index, interval_of(&data.state));
             let began = Instant::now();
-            observer.inspect(|it| it.applying(index));
+            observer.inspect(|it| it.applying(index, began));
             let outcomes = data.step(incarnation, step)?;
             observer.inspect(|it| it.applied(began.elapsed()));
             if interval_of(&data.state) != interval {

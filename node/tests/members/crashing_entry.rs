@@ -1,4 +1,5 @@
-//! Tests an entry that crashes every member: their termination messages name it, and a recovery stops before it.
+//! Tests an entry that crashes every member, restore and standby: their termination messages name it, and a recovery
+//! stops before it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,10 +7,11 @@ use std::process::Command;
 
 use anyhow::ensure;
 use cluster::member_id;
+use serde_json::json;
 use settings::entry_name::EntryName;
 use taskstore_api::v1;
 
-use crate::support::{CLUSTER, Cluster, FAULTY, TIMEOUT, create, get, plant};
+use crate::support::{CLUSTER, Cluster, FAULTY, TIMEOUT, create, get, new_bucket, plant};
 
 /// Starts members of the faulty binary and reads their termination messages, as the kubelet does.
 struct Kubelet<'a> {
@@ -183,4 +185,43 @@ async fn a_recovery_stops_only_before_an_entry_of_its_store_that_follows_a_check
     let dropped = client.get(get("newer")).await.unwrap_err();
     assert_eq!(dropped.reason(), "TASK_NOT_FOUND");
     assert!(!missing.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_restore_and_a_standby_name_the_shipped_entry_that_crashes_them() {
+    let bucket = new_bucket();
+    // The primary's own binary has no such bug.
+    let primary = Cluster::primary(&bucket, 1).await;
+    let before = primary.raft(0).await.applied_index;
+    primary.client(&[0]).create(plant("panic")).await.unwrap();
+    let after = primary.raft(0).await.applied_index;
+    primary.ship(bucket.destination()).await;
+
+    let restore = json!({"url": bucket.url(), "clusterId": CLUSTER, "incarnation": 1});
+    let mut named = Vec::new();
+    for argument in [bucket.follow(CLUSTER, &[]), format!("--restore={restore}")] {
+        let mut kubelet = faulty_copy(argument);
+        let entry = kubelet.next_crash().await.1.expect("an entry is named");
+        assert_eq!((&entry.cluster_id[..], entry.incarnation), (CLUSTER, 1));
+        assert!((before + 1..=after).contains(&entry.index), "{entry}");
+        named.push(entry.index);
+    }
+
+    let mut restore = restore;
+    restore["uptoIndex"] = (named[1] - 1).into();
+    let mut kubelet = faulty_copy(format!("--restore={restore}"));
+    kubelet.cluster.until_restore(|it| it.facts.is_some()).await;
+    assert_eq!(kubelet.message(0), "");
+}
+
+/// Starts a member that copies the store from its bucket.
+fn faulty_copy(argument: String) -> Kubelet<'static> {
+    let mut cluster = Cluster::without_members("copy");
+    // This start has no argument to restore, so it leaves the volume blank.
+    cluster.add(member_id(2, 1)).unwrap();
+    let command = &|_| Command::new(FAULTY);
+    let mut kubelet = Kubelet { cluster, command };
+    kubelet.start(0, &[argument]);
+    kubelet
 }

@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::time::Duration;
 
+use settings::entry_name::EntryName;
 use tokio::time::timeout;
 
-use crate::support::{Cluster, FAULTY, plant};
+use crate::support::{CLUSTER, Cluster, FAULTY, plant};
 
 /// As in the pod's spec.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -41,4 +42,22 @@ async fn a_member_whose_apply_uses_cpu_is_live_but_not_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_apply_hangs_is_not_live() {
     assert!(!responds(&applying("hang").await, "/live").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn the_health_port_names_a_slow_entry_and_its_age() {
+    let cluster = applying("spin").await;
+    let response = cluster.probe(0, "/ready").await.unwrap_err().to_string();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    assert!(head.starts_with("HTTP/1.1 503"), "{head}");
+    let entry = EntryName::from_slow_message(body).expect(body);
+    assert_eq!((&entry.cluster_id[..], entry.incarnation), (CLUSTER, 1));
+    let metrics = cluster.probe(0, "/metrics").await.unwrap();
+    let gauge = |name| {
+        let value = metrics.lines().find_map(|line| line.strip_prefix(name));
+        value.unwrap().parse::<u64>().unwrap()
+    };
+    assert_eq!(gauge("taskstore_slow_entry_index "), entry.index);
+    assert!(gauge("taskstore_slow_entry_seconds ") >= 5);
 }

@@ -8,6 +8,7 @@ mod audit;
 mod azure;
 mod backup;
 mod bucket;
+mod bursts;
 mod catch_up;
 mod command_line;
 mod crashes;

@@ -23,6 +23,7 @@ use tracing::debug;
 
 use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
 use super::capacity::Throttle;
+use super::slow_entry::slow_entry;
 use super::streams::Target;
 use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
@@ -102,7 +103,14 @@ impl Members {
                 }
                 let report = cluster.known.remove(&member).and_then(|known| known.report);
                 let link = Link::Silent;
-                cluster.known.insert(member, Member { link, report });
+                cluster.known.insert(
+                    member,
+                    Member {
+                        link,
+                        report,
+                        slow_entry: None,
+                    },
+                );
                 let stream = follow(self.clone(), key.clone(), member, target.clone());
                 let opened = Watched {
                     target,
@@ -151,15 +159,22 @@ impl Members {
         self.notify(key, has_changed).await;
     }
 
-    async fn disconnected(&self, key: &Key, member: MemberId) {
-        let report = self.with(key, |cluster| {
+    /// With `is_busy`, a slow entry that was known remains so.
+    async fn disconnected(&self, key: &Key, member: MemberId, is_busy: bool) -> Member {
+        let known = self.with(key, |cluster| {
             if let Some(watched) = cluster.watched.get_mut(&member) {
                 watched.client = None;
             }
-            cluster.known.get(&member)?.report.clone()
+            cluster.known.get(&member).cloned()
         });
-        let link = Link::Silent;
-        self.update(key, member, Member { link, report }).await;
+        let (report, slow_entry) = known.map_or_default(|it| (it.report, it.slow_entry));
+        let silent = Member {
+            link: Link::Silent,
+            report,
+            slow_entry: slow_entry.filter(|_| is_busy),
+        };
+        self.update(key, member, silent.clone()).await;
+        silent
     }
 }
 
@@ -167,6 +182,7 @@ impl Members {
 async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Target) {
     let mut failures = 0_u32;
     while let Some(tls) = members.with(&key, |cluster| cluster.tls.clone()) {
+        let began = Instant::now();
         // The box frees the memory of the handshake before the stream opens.
         let ended = match Box::pin(dial(&target, tls)).await {
             Ok(client) => read_stream(&members, &key, member, client, &mut failures).await,
@@ -175,9 +191,25 @@ async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Targe
         if let Err(error) = ended {
             debug!(address = %target.address, %error, "member status stream failed");
         }
-        members.disconnected(&key, member).await;
+        // A member that is down refuses the connection at once.
+        let is_busy = began.elapsed() >= DIAL_TIMEOUT;
+        let silent = members.disconnected(&key, member, is_busy).await;
         failures = failures.saturating_add(1);
-        tokio::time::sleep(backoff(failures, BACKOFF_MIN, BACKOFF_MAX)).await;
+        let retry_at = Instant::now() + backoff(failures, BACKOFF_MIN, BACKOFF_MAX);
+        if is_busy {
+            let slow_entry = Box::pin(slow_entry(&target)).await.map(Box::new);
+            members
+                .update(
+                    &key,
+                    member,
+                    Member {
+                        slow_entry,
+                        ..silent
+                    },
+                )
+                .await;
+        }
+        tokio::time::sleep_until(retry_at).await;
     }
 }
 
@@ -212,7 +244,17 @@ async fn read_stream(
             throttle.apply(capacity, Instant::now());
         }
         let (link, report) = (Link::Connected, Some(report));
-        members.update(key, member, Member { link, report }).await;
+        members
+            .update(
+                key,
+                member,
+                Member {
+                    link,
+                    report,
+                    slow_entry: None,
+                },
+            )
+            .await;
     }
     Ok(())
 }

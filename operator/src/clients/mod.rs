@@ -9,5 +9,6 @@ pub mod issuer;
 pub mod members;
 pub mod objects;
 pub mod report;
+mod slow_entry;
 mod standby;
 pub mod streams;

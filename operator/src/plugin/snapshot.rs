@@ -93,7 +93,14 @@ async fn members(session: &Session, objects: &Observed) -> Result<BTreeMap<Membe
             Some(_) => Link::Connected,
             None => Link::Silent,
         };
-        (member, Member { link, report })
+        (
+            member,
+            Member {
+                link,
+                report,
+                slow_entry: None,
+            },
+        )
     });
     let mut all = objects.clone();
     all.members = members.collect();

@@ -156,6 +156,9 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             outage::cannot_commit(view, status, stall),
         );
     }
+    if let Some(message) = outage::slow_entry(view) {
+        return no(Reason::SlowEntry, message);
+    }
     if view.leader.is_none() {
         let remedy = outage::remedy(view).map_or(String::new(), |it| format!(": {}", it.message));
         return no(Reason::NoLeader, format!("no leader is known{remedy}"));

@@ -9,7 +9,7 @@ use crds::{MemberId, Reason, TaskStoreClusterStatus};
 use super::view::View;
 use crate::plan::health::{CommitStall, Disk};
 use crate::plan::loss::{self, Loss};
-use crate::world::{Phase, Pod, recreate_from};
+use crate::world::{Phase, Pod, StartMode, recreate_from};
 
 pub struct Remedy {
     pub message: String,
@@ -31,6 +31,9 @@ impl Remedy {
 
 /// Always returns a remedy for an initialized store without a leader, unless it is hibernated.
 pub fn remedy(view: &View<'_>) -> Option<Remedy> {
+    if let Some(remedy) = crashing_restore(view) {
+        return Some(remedy);
+    }
     if !view.is_initialized() || view.is_hibernated() {
         return None;
     }
@@ -93,6 +96,43 @@ pub fn cannot_commit(
         Some(remedy) => format!("{message}; {}", remedy.message),
         None => message,
     }
+}
+
+/// Describes a store without a leader whose members are busy with one log entry.
+pub fn slow_entry(view: &View<'_>) -> Option<String> {
+    let members = view
+        .observed
+        .members
+        .iter()
+        .filter(|_| view.leader.is_none());
+    let slow = members.filter_map(|(id, it)| Some((id, it.slow_entry.as_deref()?)));
+    let (_, entry) = slow.clone().min_by_key(|(_, entry)| *entry)?;
+    let busy = slow.filter(|(_, it)| *it == entry).map(|(id, _)| id);
+    Some(format!(
+        "log entry {entry} is still being applied by {}; wait, because a restart repeats the work; if it does not end, \
+         set spec.image to a version with a fix, or drop it with spec.recovery.stopBefore as the runbook of \
+         TaskStoreSlowEntry describes",
+        view.names.list(busy)
+    ))
+}
+
+/// Covers a restore or a standby whose member crashes on a shipped entry.
+fn crashing_restore(view: &View<'_>) -> Option<Remedy> {
+    let crash = view.replay_crash.filter(|it| it.repeated)?;
+    let restoring = view
+        .observed
+        .pods
+        .values()
+        .filter(|it| it.start == StartMode::Restore);
+    let mut entries = restoring.flat_map(|pod| &pod.crashes).map(|it| &it.entry);
+    let entry = entries.find(|it| it.to_string() == crash.entry)?;
+    let message = format!(
+        "the restoring member keeps crashing on log entry {entry}; if it runs out of memory, raise \
+         spec.resources.limits.memory; otherwise set spec.image to a version with a fix; as a last resort, drop this \
+         entry and all later ones by restoring with upto.index set to {}",
+        entry.index.saturating_sub(1)
+    );
+    Some(Remedy::stalled(Reason::ReplayCrashes, message))
 }
 
 fn starts_store(job: &Job) -> bool {

@@ -7,6 +7,7 @@ use crds::catch_up::CatchUp;
 use crds::destination::Lineage;
 use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
+use settings::entry_name::EntryName;
 use taskstore_proto::level::Level;
 
 use super::capacity::{Capacity, DataUsage};
@@ -27,6 +28,8 @@ pub struct Member {
     pub link: Link,
     /// The box saves memory: there are thousands of members, and the leader reports on most of them.
     pub report: Option<Box<Report>>,
+    /// What keeps a silent member busy, according to its health port.
+    pub slow_entry: Option<Box<EntryName>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

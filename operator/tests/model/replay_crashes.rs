@@ -2,6 +2,7 @@
 
 use crds::cluster::VolumePolicy;
 use crds::conditions::get;
+use crds::standby::Promote;
 use crds::{ConditionType, Reason};
 use operator::world::{Crash, VolumeState};
 use settings::entry_name::EntryName;
@@ -222,4 +223,47 @@ fn without_an_earlier_checkpoint_the_other_volumes_can_be_tried() {
     world.disks.get_mut(&first).unwrap().is_off = true;
     recreate(&mut world, Some(&entry));
     assert_serves(&world);
+}
+
+#[test]
+fn a_slow_entry_is_named_and_a_fix_reaches_the_members_that_it_blocks() {
+    let mut world = World::settled_with(3);
+    let entry = world.commit_crashing_entry();
+    world
+        .disks
+        .values_mut()
+        .for_each(|it| it.is_entry_slow = true);
+    world.done.clear();
+    world.run();
+    let ready = world.condition(ConditionType::Ready);
+    assert_eq!(ready.reason, Reason::SlowEntry.as_str());
+    let words = format!("log entry {entry} is still being applied by demo-1-1");
+    assert!(ready.message.starts_with(&words), "{}", ready.message);
+    assert_eq!((stalled(&world), &world.done[..]), (None, &[][..]));
+
+    world.edit(|cluster| cluster.spec.image = Some("fixed:1".into()));
+    world.run();
+    assert_serves(&world);
+}
+
+#[test]
+fn a_standby_that_keeps_crashing_on_an_entry_is_stalled_until_it_gets_a_fix() {
+    let mut world = World::new();
+    world.create_standby(Promote::Never);
+    world.run();
+    let entry: EntryName = "primary/1/4711".parse().unwrap();
+    world
+        .disks
+        .values_mut()
+        .for_each(|it| it.crashes_on = Some(entry.clone()));
+    world.run();
+    assert_eq!(stalled(&world), None);
+    world.restart_crashed();
+    world.run();
+    assert_stalled(&world, Reason::ReplayCrashes, "on log entry primary/1/4711");
+    assert_stalled(&world, Reason::ReplayCrashes, "upto.index set to 4710");
+
+    world.edit(|cluster| cluster.spec.image = Some("fixed:1".into()));
+    world.run();
+    assert_eq!(stalled(&world), None);
 }

@@ -4,6 +4,8 @@ mod call_stream;
 mod checkpoint;
 #[cfg(feature = "testing")]
 mod commands;
+#[cfg(feature = "testing")]
+mod costs;
 mod cron;
 mod delta;
 mod error_text;
@@ -38,6 +40,7 @@ pub static TARGETS: &[Target] = targets! {
     log_frame snapshot checkpoint payload_file segment peer_frame call_stream json page_token cron
     error_text delta http_route id_token provider_keys name_record size
     #[cfg(feature = "testing")] commands
+    #[cfg(feature = "testing")] costs
 };
 
 /// Compares the second encoding with the first, because the input need not be canonical.

@@ -1,4 +1,4 @@
-//! A log entry crashes every member. Status names it, and the runbook brings the store back with all earlier writes.
+//! A log entry crashes or blocks every member. Status names it, and the runbook brings the store back with all earlier writes.
 
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
 use crate::release::images;
@@ -6,6 +6,7 @@ use crate::tests::TestContext;
 use crate::tests::support::fixtures::{plant, small, with_image};
 use crate::tests::support::load::{Ledger, Load};
 use anyhow::{Context, Result};
+use crds::conditions::get;
 use crds::{ConditionType, Reason, TaskStoreClusterStatus};
 use serde_json::json;
 use std::time::Instant;
@@ -16,12 +17,49 @@ pub async fn stop_before(test: TestContext) -> Result<()> {
     let image = images::faulty().await?;
     let store = with_image(&test, &image, 3).await?;
     let (ledger, status) = crash(&test, &store, "plant-panic").await?;
-    let entry = status.replay_crash.context("status names no entry")?.entry;
+    let entry = status
+        .replay_crash
+        .clone()
+        .context("status names no entry")?
+        .entry;
+    drop_entry(&test, &store, &image.reference, status, &entry).await?;
+    ledger.check(&store.client().await?).await?;
+    Load::check_serves(&store, "later", 100).await
+}
+
+/// A single member applies an entry for ever, and a recovery drops it.
+pub async fn slow_entry(test: TestContext) -> Result<()> {
+    let image = images::faulty().await?;
+    let store = with_image(&test, &image, 1).await?;
+    let (ledger, _create) = load_and_plant(&store, "plant-spin").await?;
+    let start = Instant::now();
+    let is_named = |it: &_| has_reason(it, ConditionType::Ready, Reason::SlowEntry);
+    let named = store
+        .until("the entry is named", READY_TIMEOUT, is_named)
+        .await?;
+    test.measure_since("slow_entry_reported_seconds", start);
+    let status = named.status.context("no status")?;
+    let ready = get(&status.conditions, ConditionType::Ready).context("no condition")?;
+    let entry = ready.message.split(' ').find(|word| word.contains('/'));
+    let entry = entry.context("the message names no entry")?.to_owned();
+    drop_entry(&test, &store, &image.reference, status, &entry).await?;
+    ledger.check(&store.client().await?).await
+}
+
+/// Follows the runbook, after a mistake in the entry's name.
+async fn drop_entry(
+    test: &TestContext,
+    store: &Store,
+    image: &str,
+    status: TaskStoreClusterStatus,
+    entry: &str,
+) -> Result<()> {
+    let replicas = status.replicas;
     let claims = Vec::from_iter(status.members.into_iter().map(|it| it.pod)).join(", ");
 
     // The image stays faulty, so the store starts only if the entry is gone.
     let recover = async |entry: &str| {
-        let (cluster, image) = (small(&store.name, 3), &image.reference);
+        let cluster = small(&store.name, replicas.unsigned_abs());
         let recovery = format!("{{ fromClaims: [{claims}], stopBefore: {entry} }}");
         test.apply(&format!(
             "{cluster}  image: {image}\n  recovery: {recovery}\n"
@@ -31,13 +69,12 @@ pub async fn stop_before(test: TestContext) -> Result<()> {
     test.kubectl(&["delete", "taskstorecluster", &store.name, KUBECTL_TIMEOUT])
         .await?;
     recover(&format!("another-{entry}")).await?;
-    stalled(&store, Reason::StopBeforeRejected).await?;
+    stalled(store, Reason::StopBeforeRejected).await?;
     let start = Instant::now();
-    recover(&entry).await?;
-    store.ready(3, READY_TIMEOUT).await?;
+    recover(entry).await?;
+    store.ready(replicas, READY_TIMEOUT).await?;
     test.measure_since("stop_before_to_ready_seconds", start);
-    ledger.check(&store.client().await?).await?;
-    Load::check_serves(&store, "later", 100).await
+    Ok(())
 }
 
 /// A single member is OOM-killed, and survives the entry with a higher limit.
@@ -60,18 +97,26 @@ async fn crash(
     store: &Store,
     kind: &'static str,
 ) -> Result<(Ledger, TaskStoreClusterStatus)> {
-    let load = Load::start(store, "load").await?;
-    load.await_creates(100).await?;
-    let ledger = load.finish().await?;
-    let (client, start) = (store.client().await?, Instant::now());
-    // No member survives to respond.
-    let _create = AbortOnDropHandle::new(tokio::spawn(async move { plant(&client, kind).await }));
+    let (ledger, _create) = load_and_plant(store, kind).await?;
+    let start = Instant::now();
     let status = stalled(store, Reason::ReplayCrashes).await?;
     test.measure_since(
         &format!("replay_crashes_of_{}_reported_seconds", status.replicas),
         start,
     );
     Ok((ledger, status))
+}
+
+async fn load_and_plant(
+    store: &Store,
+    kind: &'static str,
+) -> Result<(Ledger, AbortOnDropHandle<()>)> {
+    let load = Load::start(store, "load").await?;
+    load.await_creates(100).await?;
+    let (ledger, client) = (load.finish().await?, store.client().await?);
+    // No member responds.
+    let create = tokio::spawn(async move { drop(plant(&client, kind).await) });
+    Ok((ledger, AbortOnDropHandle::new(create)))
 }
 
 async fn stalled(store: &Store, reason: Reason) -> Result<TaskStoreClusterStatus> {

@@ -134,13 +134,16 @@ pub async fn restore(
     let each = |first_index: u64, entry: Entry| {
         let index = entry.log_id.index;
         segments.add(first_index, &entry);
+        reporter.applying(&source.lineage, index);
         // Applying an entry reads no other data. So the entry itself is wrong, or a newer version wrote it.
         state.apply(entry).map_err(|error| {
             let reason = format!("entry {index} cannot be applied: {error}");
             Error::damaged(archive.segment_name(first_index), reason)
         })
     };
-    let reached = replay(&archive, manifest.log_id, source.upto, each).await?;
+    let reached = replay(&archive, manifest.log_id, source.upto, each).await;
+    reporter.idle();
+    let reached = reached?;
     let is_all = match source.upto {
         RecoveryTarget::Index(_) => true,
         // Naming a backup without a target means the end of the chain after that backup.

@@ -72,11 +72,13 @@ pub struct Follower {
     /// The standby's own cluster id.
     successor: String,
     erase_at: Instant,
+    reporter: ProgressReporter,
 }
 
 impl Follower {
     /// Loads the standby's replica. Returns `None` if there is none, or if it is unusable: the bucket can replace it.
-    pub async fn open(spec: &StandbySpec) -> Option<Follower> {
+    pub async fn open(spec: &StandbySpec, reporter: &ProgressReporter) -> Option<Follower> {
+        let reporter = reporter.clone();
         let (dir, successor) = (spec.dir.join(CURRENT), spec.own.cluster_id.clone());
         let log_bytes_max = spec.log_budget_bytes / 2;
         let erase_at = Instant::now() + Duration::from_millis(CLEANUP_INTERVAL_MS);
@@ -93,6 +95,7 @@ impl Follower {
                 recent: BTreeSet::new(),
                 successor,
                 erase_at,
+                reporter,
             }))
         });
         opened.await.unwrap_or_else(|error| {
@@ -136,11 +139,14 @@ impl Follower {
 
     /// Replaces the standby's replica, which must be closed, with the downloaded backup. After a crash in here, the
     /// backup is downloaded again.
-    pub async fn replace(spec: &StandbySpec) -> Result<Follower, Error> {
+    pub async fn replace(
+        spec: &StandbySpec,
+        reporter: &ProgressReporter,
+    ) -> Result<Follower, Error> {
         Follower::discard(spec)?;
         let dir = &spec.dir;
         timed_write(dir, || fs::rename(dir.join(NEXT), dir.join(CURRENT)))?;
-        let opened = Follower::open(spec).await;
+        let opened = Follower::open(spec, reporter).await;
         Ok(opened.ok_or_else(|| io::Error::other("cannot load the downloaded backup"))?)
     }
 
@@ -244,6 +250,7 @@ impl Follower {
         }
         (self.is_aligned, self.hash) = (false, None);
         let index = entry.log_id.index;
+        self.reporter.applying(&self.base.lineage, index);
         self.replica.apply(entry).map_err(|error| {
             let segment = archive.segment_name(first_index);
             match error {
@@ -297,7 +304,9 @@ mod tests {
         Follower::download(&spec.dir, &archive, &backup, &reporter)
             .await
             .unwrap();
-        let mut follower = Follower::replace(&spec).await.unwrap();
+        let mut follower = Follower::replace(&spec, &ProgressReporter::default())
+            .await
+            .unwrap();
 
         // A log starts with one of Raft's own entries, which changes no state.
         let blank = |index| Entry {

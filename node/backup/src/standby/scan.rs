@@ -44,7 +44,9 @@ impl Standby {
         let read = match (&mut self.follower, scanned_at) {
             (Some(follower), Some(_)) => {
                 let each = |follower: &Follower| self.status.set_position(follower);
-                follower.poll(&archive_of(bucket, follower), each).await
+                let polled = follower.poll(&archive_of(bucket, follower), each).await;
+                self.download.idle();
+                polled
             }
             _ => {
                 self.scan_markers(bucket, request).await?;
@@ -147,7 +149,7 @@ impl Standby {
     /// With `is_last`, the result includes every write that the bucket has.
     async fn scan_log(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
         if self.follower.is_none() {
-            let opened = Follower::open(&self.spec).await;
+            let opened = Follower::open(&self.spec, &self.download).await;
             self.follower = opened.filter(|own| own.base.is_from(bucket, &self.spec.primary));
         }
         if let Some((archive, backup)) = self.later_incarnation().await? {
@@ -161,6 +163,7 @@ impl Standby {
             let each = |follower: &Follower| self.status.set_position(follower);
             let shipped = heartbeat::shipped(&archive).await;
             let replayed = follower.catch_up(&archive, each).await;
+            self.download.idle();
             let (shipped, last) = (shipped?, follower.replica.last());
             let is_stalled = last == before && self.compared_at.elapsed() >= stall;
             match &replayed {
@@ -256,7 +259,7 @@ impl Standby {
         tracing::info!(lineage = %archive.lineage, backup = %backup.name, "loading a backup");
         Follower::download(&self.spec.dir, archive, backup, &self.download).await?;
         self.follower = None;
-        self.follower = Some(Follower::replace(&self.spec).await?);
+        self.follower = Some(Follower::replace(&self.spec, &self.download).await?);
         Ok(())
     }
 }

@@ -122,6 +122,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             successor,
             &request,
             budget,
+            Default::default(),
             promotion.clone(),
             &mut report,
         )

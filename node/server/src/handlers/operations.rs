@@ -29,6 +29,7 @@ use super::schedules;
 use super::unknown_fields::{self, RawTask};
 use super::{RequestContext, groups, search, tasks, workflows};
 use crate::error::{ApiResult, Problem};
+use crate::net::backpressure::Delivery;
 use crate::protocol::{self, Kind};
 use service::pool::Priority;
 use service::request::{Request, Response};
@@ -308,6 +309,7 @@ pub struct Operation {
     pub permission: Permission,
     pub is_read: bool,
     pub priority: Priority,
+    pub delivery: Delivery,
     /// Whether this is a write whose response is only a few bytes.
     pub has_small_response: bool,
     /// Whether the request must be scanned for unknown fields.
@@ -370,6 +372,11 @@ impl Operation {
                 Permission::Work => Priority::Worker,
                 _ => Priority::Normal,
             },
+            delivery: match is_read {
+                true => Delivery::Optional,
+                false if A::NAME == v1::ClaimResponse::NAME => Delivery::Reserved,
+                false => Delivery::Repeatable,
+            },
             has_small_response: !is_read && response.fields.iter().all(is_small),
             needs_scan: unknown_fields::needs_scan(protocol::message(Q::NAME)),
         }
@@ -424,7 +431,11 @@ fn encode(
     carried: &[Carried],
 ) -> ApiResult<EncodedResponse> {
     let length = response.encoded_len();
-    let permit = dispatcher.reserve_response(length, operation.is_read || is_conflict)?;
+    let delivery = match is_conflict {
+        true => Delivery::Optional,
+        false => operation.delivery,
+    };
+    let permit = dispatcher.reserve_response(length, delivery)?;
     let mut bytes = Vec::with_capacity(length);
     response.encode_raw(&mut bytes);
     let bytes = unknown_fields::restore_carried(operation.response, bytes, carried);

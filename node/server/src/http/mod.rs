@@ -97,9 +97,6 @@ pub(crate) async fn serve(
     } else if let Some(value) = operation.response.field("value").filter(|_| is_raw) {
         let value = json::last_bytes(&encoded, value.number).to_vec();
         respond(StatusCode::OK, "application/octet-stream", value.into())
-    } else if !operation.is_read && dispatcher.pool().is_crowded() {
-        // The pool does not refuse the permit of a write, so a queue of their responses would have no limit.
-        json_response(operation, &encoded, with_bytes)
     } else {
         let bytes = encoded.len();
         let write = move || json_response(operation, &encoded, with_bytes);

@@ -15,13 +15,50 @@ use http_body::{Frame, SizeHint};
 
 use super::connection::ConnectionState;
 use crate::error::{ApiResult, Problem, Reason};
-use service::pool::{Permit, Pool, Priority, SMALL_RESPONSE_BYTES};
+use service::pool::{Permit, Pool, Priority, SMALL_RESPONSE_BYTES, Usage};
 
 /// A connection that reads nothing of its pending responses for this long is closed.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Responses are sent in chunks, so that progress is visible.
 pub const CHUNK_BYTES: usize = 64 << 10;
 const RETRY_MS: u64 = 1_000;
+
+/// What becomes of a large response while memory is short.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    /// Its request has changed nothing, and is rejected.
+    Optional,
+    /// It becomes `OUTCOME_UNKNOWN`, and a retry with the same ids returns the original result.
+    Repeatable,
+    /// It is sent, because the service has reserved its memory. A claim's tasks would otherwise stay leased to nobody.
+    Reserved,
+}
+
+impl Delivery {
+    pub fn reserve(
+        self,
+        pool: &Arc<Pool>,
+        client: Option<&Arc<Usage>>,
+        bytes: usize,
+    ) -> ApiResult<Permit> {
+        let reserved = match self {
+            Delivery::Optional => pool.reserve(client, bytes, Priority::Normal),
+            Delivery::Repeatable => pool.reserve(client, bytes, Priority::Worker),
+            Delivery::Reserved => Ok(pool.permit(client).force_for_worker(bytes)),
+        };
+        reserved.map_err(|exhausted| self.dropped(exhausted.into()))
+    }
+
+    fn dropped(self, problem: Problem) -> Problem {
+        match self {
+            Delivery::Optional => problem,
+            Delivery::Repeatable | Delivery::Reserved => Problem {
+                reason: Reason::OutcomeUnknown,
+                ..problem
+            },
+        }
+    }
+}
 
 /// The pool, as responses use it.
 pub struct ResponseBudget(pub Arc<Pool>);
@@ -136,34 +173,21 @@ impl ResponseBudget {
         }
     }
 
-    /// Reserves memory for a response, which must be dropped on failure. For a write the error is `OUTCOME_UNKNOWN`,
-    /// and a retry with the same ids returns the original result.
+    /// Reserves memory for a response, which must be dropped on failure.
     pub fn take(
         &self,
         bytes: usize,
-        is_read: bool,
+        delivery: Delivery,
         connection: &Arc<ConnectionState>,
     ) -> ApiResult<ResponsePermit> {
         let client = Some(&connection.client.usage);
         let of_pool = match bytes {
-            ..=SMALL_RESPONSE_BYTES => Ok(self.0.permit(client).force(bytes)),
-            _ if !self.has_room(connection) => Err(self.limit_exceeded()),
-            _ if is_read => self
-                .0
-                .reserve(client, bytes, Priority::Normal)
-                .map_err(Problem::from),
-            _ => self
-                .0
-                .reserve(client, bytes, Priority::Worker)
-                .map_err(Problem::from),
+            ..=SMALL_RESPONSE_BYTES => self.0.permit(client).force(bytes),
+            _ if delivery != Delivery::Reserved && !self.has_room(connection) => {
+                return Err(delivery.dropped(self.limit_exceeded()));
+            }
+            _ => delivery.reserve(&self.0, client, bytes)?,
         };
-        let of_pool = of_pool.map_err(|problem| match is_read {
-            true => problem,
-            false => Problem {
-                reason: Reason::OutcomeUnknown,
-                ..problem
-            },
-        })?;
         connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed);
         connection.response_queued.notify_one();
         Ok(ResponsePermit {
@@ -198,7 +222,9 @@ mod tests {
             ResponseBudget(Pool::new(64 << 20)),
             Arc::new(ConnectionState::default()),
         );
-        let permit = all.take(2 * CHUNK_BYTES, true, &connection).expect("fits");
+        let permit = all
+            .take(2 * CHUNK_BYTES, Delivery::Optional, &connection)
+            .expect("fits");
         let mut response = ResponseBody::new(vec![7; 2 * CHUNK_BYTES].into(), permit, None);
         connection.response_queued.notify_one();
         let mut stalled = Box::pin(connection.stalled(Duration::ZERO));
@@ -222,7 +248,7 @@ mod tests {
     #[test]
     fn the_total_limit_applies_across_connections() {
         let all = ResponseBudget(Pool::new(64 << 20));
-        let hold = || all.take(1 << 20, true, &Arc::default()).ok();
+        let hold = || all.take(1 << 20, Delivery::Optional, &Arc::default()).ok();
         let held: Vec<ResponsePermit> = std::iter::from_fn(hold).take(100).collect();
         assert_eq!(held.len(), 39);
         drop(held);

@@ -35,11 +35,14 @@ use self::error::{ErrorCode, SqsError, SqsResult};
 pub use self::queue_record::KEYS as QUEUE_KEYS;
 use crate::error::{ApiResult, Problem};
 use crate::handlers::dispatch::Dispatcher;
+use crate::json::Transcoder;
+use crate::net::backpressure::Delivery;
 use crate::net::body::MeteredBody;
 use service::pool::Priority;
 
 const TARGET: &str = "x-amz-target";
 const SERVICE: &str = "AmazonSQS.";
+const RECEIVE: &str = "ReceiveMessage";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
 pub fn matches(headers: &HeaderMap) -> bool {
@@ -51,15 +54,23 @@ fn action(headers: &HeaderMap) -> Option<&str> {
 }
 
 pub fn priority(headers: &HeaderMap) -> Priority {
-    let of_workers = ["ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility"];
+    let of_workers = [RECEIVE, "DeleteMessage", "ChangeMessageVisibility"];
     match action(headers).is_some_and(|it| of_workers.contains(&it.trim_end_matches("Batch"))) {
         true => Priority::Worker,
         false => Priority::Normal,
     }
 }
 
+pub fn delivery(headers: &HeaderMap) -> Delivery {
+    match action(headers) {
+        Some(RECEIVE) => Delivery::Reserved,
+        _ => Delivery::Repeatable,
+    }
+}
+
 pub async fn serve(
     dispatcher: &Dispatcher,
+    transcoder: &Transcoder,
     is_https: bool,
     request: http::Request<MeteredBody<'_>>,
 ) -> ApiResult<Response> {
@@ -72,10 +83,12 @@ pub async fn serve(
     let body = body?;
     let dispatcher = dispatcher.for_sqs(action, body.clone());
     let ctx = Context::new(&dispatcher, is_https, &head);
-    Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
-        Ok(response) => respond(response),
-        Err(error) => error.into_response(),
-    })
+    Ok(
+        match Box::pin(dispatch(&ctx, transcoder, action, &body)).await {
+            Ok(response) => respond(response),
+            Err(error) => error.into_response(),
+        },
+    )
 }
 
 /// Renders an error that occurred before the action ran.
@@ -96,7 +109,19 @@ macro_rules! actions {
     };
 }
 
-async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec<u8>> {
+async fn dispatch(
+    ctx: &Context<'_>,
+    transcoder: &Transcoder,
+    action: &str,
+    body: &[u8],
+) -> SqsResult<Vec<u8>> {
+    if action == RECEIVE {
+        let received = receive::receive(ctx, decode(body)?).await?;
+        let bytes = received.bytes();
+        return transcoder
+            .run(bytes, move || encode(received.messages()))
+            .await?;
+    }
     actions! { ctx, action, body;
         "CreateQueue" => queues::create,
         "GetQueueUrl" => queues::url,
@@ -110,7 +135,6 @@ async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec
         "UntagQueue" => settings::untag,
         "SendMessage" => send::one,
         "SendMessageBatch" => send::batch,
-        "ReceiveMessage" => receive::receive,
         "DeleteMessage" => settle::delete,
         "DeleteMessageBatch" => settle::delete_batch,
         "ChangeMessageVisibility" => settle::change_visibility,

@@ -9,7 +9,7 @@ use taskstore_wire::v1;
 use tokio::time::Instant;
 
 use super::attributes::{Redrive, VISIBILITY, WAIT};
-use super::context::{ACCOUNT, Context};
+use super::context::{ACCOUNT, Address, Context};
 use super::dead_letters::{self, History, leased_task, receive_count};
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::message::{Attributes, Message, attributes_md5, digest};
@@ -40,9 +40,17 @@ pub struct Receive {
     receive_request_attempt_id: String,
 }
 
+/// The tasks of a receive. Their payloads hold the memory for its response.
+pub struct Received {
+    request: Receive,
+    queue: Queue,
+    address: Address,
+    tasks: Vec<v1::Task>,
+}
+
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Received {
+pub struct Messages {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     messages: Vec<ReceivedMessage>,
 }
@@ -140,12 +148,26 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
             );
         }
     }
-    let messages = tasks
-        .iter()
-        .map(|task| to_message(ctx, &request, &queue, task));
+    let address = ctx.address.clone();
     Ok(Received {
-        messages: messages.collect(),
+        request,
+        queue,
+        address,
+        tasks,
     })
+}
+
+impl Received {
+    pub fn bytes(&self) -> usize {
+        self.tasks.iter().map(|task| task.payload.len()).sum()
+    }
+
+    /// Decodes and hashes every payload.
+    pub fn messages(&self) -> Messages {
+        let message = |task| to_message(&self.address, &self.request, &self.queue, task);
+        let messages = self.tasks.iter().map(message).collect();
+        Messages { messages }
+    }
 }
 
 /// Claims until it has a message to deliver, and moves those past `maxReceiveCount` to the dead-letter queue. A message
@@ -195,7 +217,7 @@ async fn claim_deliverable(
 }
 
 fn to_message(
-    ctx: &Context<'_>,
+    address: &Address,
     request: &Receive,
     queue: &Queue,
     task: &v1::Task,
@@ -217,7 +239,7 @@ fn to_message(
     let first_ms = task.created_ms.max(task.not_before_ms);
     let history = History::of(task);
     let source = history.source.map(|name| queue.location.sibling(name));
-    let source_arn = source.map(|source| ctx.address.arn(&source));
+    let source_arn = source.map(|source| address.arn(&source));
     let computed = [
         ("DeadLetterQueueSourceArn", source_arn),
         ("SenderId", Some(ACCOUNT.to_owned())),

@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex};
 
 use crate::fast_map::FastMap;
 use crate::lock::lock;
+use crate::pool::Permit;
 use crate::proposer::Proposer;
 use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
-use state::model::Name;
+use state::model::{Name, TaskId, TaskView};
 
 /// A namespace and a claim id. A claim looks up its key about ten times, so the key is hashed only once.
 #[derive(Clone, PartialEq, Eq)]
@@ -62,6 +63,8 @@ pub struct Grant {
     tasks: Vec<Claimed>,
     /// Whether the claim was committed, which proves that this member was the leader.
     pub committed: bool,
+    /// What was reserved for the response.
+    pub memory: Option<Permit>,
     call: Call,
 }
 
@@ -131,10 +134,20 @@ impl Drop for Call {
 }
 
 impl Grant {
-    pub fn new(tasks: Vec<Claimed>, committed: bool, call: Call) -> Grant {
+    pub fn new(tasks: Vec<Claimed>, memory: Option<Permit>, call: Call) -> Grant {
         Grant {
             tasks,
-            committed,
+            committed: true,
+            memory,
+            call,
+        }
+    }
+
+    pub fn uncommitted(call: Call) -> Grant {
+        Grant {
+            tasks: Vec::new(),
+            committed: false,
+            memory: None,
             call,
         }
     }
@@ -171,13 +184,26 @@ impl Drop for Grant {
 /// Releases undelivered tasks, which counts as neither an attempt nor a lease expiration. If this proposal is lost too,
 /// the leases expire.
 fn release(proposer: &Proposer, claimed: &[Claimed]) {
-    let settles = claimed.iter().map(|claimed| Settle {
-        lease: Lease {
-            namespace: claimed.task.namespace.clone(),
-            id: claimed.task.id.clone(),
-            token: claimed.token,
-        },
-        action: SettleAction::Release,
+    let leases = claimed.iter().map(|claimed| Lease {
+        namespace: claimed.task.namespace.clone(),
+        id: claimed.task.id.clone(),
+        token: claimed.token,
     });
-    let _ = proposer.propose(Command::Settle(settles.collect()));
+    let _ = proposer.propose(settle_all(leases, SettleAction::Release));
+}
+
+pub fn lease_of(namespace: &Name, claimed: &Claimed<TaskView>) -> Option<Lease> {
+    Some(Lease {
+        namespace: namespace.clone(),
+        id: TaskId::parse(&claimed.task.task.id).ok()?,
+        token: claimed.token,
+    })
+}
+
+pub fn settle_all(leases: impl IntoIterator<Item = Lease>, action: SettleAction) -> Command {
+    let settle = |lease| Settle {
+        lease,
+        action: action.clone(),
+    };
+    Command::Settle(leases.into_iter().map(settle).collect())
 }

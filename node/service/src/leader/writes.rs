@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{Leader, with_caller};
 use crate::bulk::{self, ACT_MARGIN};
+use crate::claims::{MEMORY_RETRY, MEMORY_WAIT, lease_of, settle_all};
 use crate::clock::now_ms;
 use crate::error::{AttemptError, RETRY_AFTER, commit_timeout, flatten, stopping};
 use crate::pool::Priority;
@@ -14,19 +15,16 @@ use crate::proposer::Receiver;
 use crate::request::{Error, Response};
 use state::State;
 use state::commands::{
-    Action, BulkProgress, Claim, Command, ConfigureQueue, Lease, Outcome, SettingsChange, Settle,
+    Action, BulkProgress, Claim, Command, ConfigureQueue, Lease, Outcome, SettingsChange,
     SettleAction, Target, TaskAction, TaskFilter,
 };
-use state::model::{Caller, Encoded, Name, Rejection, TaskId, TaskState};
+use state::model::{Caller, Encoded, Name, Rejection, TaskState};
 use state::query::Selection;
 
 /// Time reserved for committing a throttled command before its deadline.
 const COMMIT_MARGIN: Duration = Duration::from_secs(1);
 /// How long a peer's report of a nearly full disk stays valid.
 const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
-/// How long a claim that has tasks waits for memory for their payloads, and how often it checks.
-const MEMORY_WAIT: Duration = Duration::from_millis(500);
-const MEMORY_RETRY: Duration = Duration::from_millis(20);
 /// The delay of a claimed task whose payload is damaged.
 const REPAIR_WAIT_MS: u64 = 1_000;
 
@@ -65,11 +63,12 @@ impl Leader {
         if may_grow {
             self.proposer.check_room_to_grow()?;
         }
-        let encoded = self.proposer.encode(command, encoded)?;
-        if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
-            Box::pin(self.throttle(encoded.len(), deadline)).await?;
+        let admitted = self.proposer.admit(command, encoded)?;
+        let bytes = admitted.encoded.len();
+        if may_grow && !self.consensus.budget().try_acquire(bytes) {
+            Box::pin(self.throttle(bytes, deadline)).await?;
         }
-        Ok(self.claims.queue_ahead(command, encoded)?)
+        Ok(self.claims.queue_ahead(command, admitted)?)
     }
 
     /// Waits for the log's rate limiter, which slows creates for a snapshot or a follower. Settles are never throttled.
@@ -224,21 +223,21 @@ impl Leader {
         let until = deadline.min(now + Duration::from_millis(wait_ms));
         let result = self.claims.enter(claim.clone(), until)?;
         let grant = tokio::time::timeout_at(deadline, result).await;
-        let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
+        let mut grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
         if grant.is_empty() && !grant.committed {
             // A newer leader may have tasks that this member has not seen.
             Box::pin(self.confirm(deadline)).await?;
         }
         // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first,
-        // or if memory stays short.
-        let mut waited = Duration::ZERO;
+        // or if they need more memory than was reserved and it stays short.
+        let (mut reserved, mut waited) = (grant.memory.take(), Duration::ZERO);
         let (mut tasks, permit) = loop {
             let mut tasks = Vec::with_capacity(grant.tasks().len());
             self.state.read(|state| {
                 tasks.extend(grant.tasks().filter_map(|one| state.view_claimed(one)))
             });
             let views = tasks.iter().map(|one| &one.task);
-            match self.reader.reserve(views, Priority::Worker) {
+            match self.reader.reserve(views, reserved.take(), Priority::Claim) {
                 Ok(permit) => break (tasks, permit),
                 Err(error)
                     if waited >= MEMORY_WAIT || Instant::now() + MEMORY_RETRY >= deadline =>
@@ -257,12 +256,7 @@ impl Leader {
         tasks.retain_mut(|one| {
             // A missing payload means that the task was settled under another lease, or must wait for a repair.
             let Some(payload) = payloads.next().flatten() else {
-                let (namespace, token) = (claim.namespace.clone(), one.token);
-                unread.extend(TaskId::parse(&one.task.task.id).map(|id| Lease {
-                    namespace,
-                    id,
-                    token,
-                }));
+                unread.extend(lease_of(&claim.namespace, one));
                 return false;
             };
             one.task.task.payload = payload;
@@ -279,14 +273,8 @@ impl Leader {
         let action = SettleAction::ReleaseLater {
             delay_ms: REPAIR_WAIT_MS,
         };
-        let settles = leases.into_iter().map(|lease| Settle {
-            lease,
-            action: action.clone(),
-        });
         // If this fails, the leases expire.
-        let _ = self
-            .write(&Command::Settle(settles.collect()), deadline)
-            .await;
+        let _ = self.write(&settle_all(leases, action), deadline).await;
     }
 
     /// Returns whether any member has recently reported that its disk is nearly full.

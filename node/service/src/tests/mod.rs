@@ -1,5 +1,6 @@
 //! Tests the service on a real Raft cluster, with failovers, disconnected callers and full disks.
 
+mod bursts;
 mod gate;
 mod golden;
 mod level;
@@ -26,10 +27,7 @@ use crate::request::{
     ChangesAfter, Error, List, LocalRequest, Request, Response, UnavailableCause,
 };
 use crate::{Origin, Service};
-use limits::{
-    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, ENTRY_CLAIMED_TASKS_MAX, PIPELINED_COMMANDS_MIN,
-    RESPONSE_BYTES_MAX,
-};
+use limits::{BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, RESPONSE_BYTES_MAX};
 use raft::consensus::Consensus;
 use raft::testing::cluster::{Application, ClusterOf, id};
 use raft::transport::peers::Peers;
@@ -615,7 +613,7 @@ async fn abandoned_proposals_count_against_the_pool() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_large_claims() {
+async fn a_leader_without_memory_rejects_forwarded_creates_and_then_large_claims() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
@@ -661,29 +659,6 @@ async fn a_leader_without_memory_rejects_a_forwarded_conflict_with_a_large_recor
         panic!("{conflict:?}");
     };
     assert_eq!(conflict.found[0].value.len(), 100_000);
-}
-
-/// On one thread, all claims are queued before the proposer runs.
-#[tokio::test]
-async fn an_entry_is_closed_once_its_claims_may_return_too_many_tasks() {
-    let cluster = Cluster::start(1).await;
-    let leader = cluster.serving_leader().await;
-    let proposer = cluster.member(leader).application.proposer();
-    let full = ENTRY_CLAIMED_TASKS_MAX / BATCH_ITEMS_MAX;
-    for (claims, max_tasks, is_repeat, entries) in [
-        (3 * full, 1, false, 1),
-        (3 * full, BATCH_ITEMS_MAX, false, 3),
-        (3 * full + 1, BATCH_ITEMS_MAX, false, 4),
-        (3 * full, 1, true, 3),
-    ] {
-        let claim = claim_of(&["q"], "c", max_tasks as u32);
-        let before = cluster.last_applied(leader);
-        let propose = |_| proposer.propose_claim(&claim, is_repeat).unwrap();
-        for outcome in Vec::from_iter((0..claims).map(propose)) {
-            outcome.await.unwrap().unwrap();
-        }
-        assert_eq!(cluster.last_applied(leader) - before, entries);
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,7 @@
 //! Leases tasks to a worker. Log order decides who gets which task, so two claims never get the same one.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +12,10 @@ use crate::model::{
     AttemptStart, Feature, LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq,
     TaskRow, TaskState, TaskView, Token, Turn, TurnRow, failure,
 };
-use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
+use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX, RESPONSE_ROW_BYTES};
+
+/// Up to this size, a forecast from the queue's average task is good enough.
+const ESTIMATED_BYTES_MAX: u64 = 256 << 10;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
@@ -41,15 +46,7 @@ impl State {
         let Some(namespace) = self.index.namespace(&claim.namespace) else {
             return Vec::new();
         };
-        let mut seqs = self.index.claimed(namespace, &claim.claim_id);
-        if self.feature_level().has(Feature::ClaimIdPerQueue) {
-            // A caller without access to a queue could reuse another caller's claim id.
-            seqs.retain(|seq| {
-                let queue = self.tables.tasks.get(*seq).map(|row| row.queue);
-                let names = queue.and_then(|queue| self.queue_names(queue));
-                names.is_some_and(|(_, queue)| claim.queues.contains(&queue))
-            });
-        }
+        let mut seqs = self.repeated(namespace, claim);
         if seqs.is_empty() {
             let plan = self.choose(namespace, claim);
             plan.expire.into_iter().for_each(|seq| self.expire(seq));
@@ -59,6 +56,47 @@ impl State {
         }
         let claimed = seqs.into_iter().filter_map(|seq| self.claimed(seq, claim));
         claimed.collect()
+    }
+
+    fn repeated(&self, namespace: NamespaceId, claim: &Claim) -> Vec<Seq> {
+        // A caller without access to a queue could reuse another caller's claim id.
+        let named = LazyCell::new(|| {
+            let queues = claim.queues.iter();
+            BTreeSet::from_iter(queues.filter_map(|name| self.index.queue(namespace, name)))
+        });
+        let is_per_queue = self.feature_level().has(Feature::ClaimIdPerQueue);
+        let is_named = |seq: &Seq| {
+            let row = self.tables.tasks.get(*seq);
+            !is_per_queue || row.is_some_and(|row| named.contains(&row.queue))
+        };
+        let held = self.index.claimed(namespace, &claim.claim_id);
+        held.filter(is_named).collect()
+    }
+
+    /// About the size of the claim's response, if it were applied now.
+    pub fn forecast_claim_bytes(&self, claim: &Claim) -> u64 {
+        let Some(namespace) = self.index.namespace(&claim.namespace) else {
+            return 0;
+        };
+        let queues = claim.queues.iter();
+        let queues = queues.filter_map(|name| self.index.queue(namespace, name));
+        let by_average = queues.map(|id| {
+            let queue = &self.index.queues[id];
+            let tasks = queue.unfinished().min(claim.max_tasks.into());
+            tasks * (RESPONSE_ROW_BYTES as u64 + queue.unfinished_bytes / queue.unfinished().max(1))
+        });
+        let by_average = by_average.max().unwrap_or(0);
+        if by_average <= ESTIMATED_BYTES_MAX {
+            return by_average;
+        }
+        let mut seqs = self.repeated(namespace, claim);
+        if seqs.is_empty() {
+            seqs = self.choose(namespace, claim).lease;
+        }
+        let rows = seqs
+            .into_iter()
+            .filter_map(|seq| self.tables.tasks.get(seq));
+        rows.map(|row| self.response_bytes(row, true)).sum()
     }
 
     fn lease(&mut self, seqs: &[Seq], claim: &Claim) {

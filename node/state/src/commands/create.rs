@@ -6,8 +6,9 @@ use super::length_limits::Growth;
 use super::outcome::Created;
 use crate::data::{Footprint, OtherEffects, PayloadEffect, State, Tier};
 use crate::model::{
-    Caller, CreateTasks, Creation, DetailsRow, Feature, InitialPhase, Name, NewTask, Phase,
-    QueueId, Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
+    Caller, Counted, CreateTasks, Creation, DetailsRow, Feature, InitialPhase, Name, NewTask,
+    Phase, QueueId, Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow,
+    WallTime,
 };
 use crate::queue::intern_texts;
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
@@ -124,6 +125,14 @@ impl CreateRequest<'_> {
                 replaced,
             } => (queue, task, options, replaced),
         };
+        // Without a child in between, the parent and all later steps would move on and back.
+        let held_parent = replaced.and_then(|seq| state.parent(seq)).filter(|seq| {
+            let id = state.tables.tasks.get(*seq).map(|row| &row.id);
+            id == options.links.parent.as_ref() && state.feature_level().has(Feature::ReplacedSteps)
+        });
+        if let Some(parent) = held_parent {
+            state.recount(parent, Counted::No, Counted::Unfinished);
+        }
         if let Some(seq) = replaced {
             let finished_ms = state.now().wall_time_ms;
             state.update(seq, |row| row.enter(Phase::Replaced { finished_ms }));
@@ -177,6 +186,9 @@ impl CreateRequest<'_> {
         }
         state.add_step(seq, options.step);
         state.link(seq, options.links);
+        if let Some(parent) = held_parent {
+            state.recount(parent, Counted::Unfinished, Counted::No);
+        }
         Created {
             id: task.id,
             revision,

@@ -12,6 +12,9 @@ impl State {
         let before = self.feature_level();
         self.tables.meta.feature_level = before.max(level);
         let adds = |feature| level.has(feature) && !before.has(feature);
+        if adds(Feature::ValueDigests) {
+            self.rehash_large_values(before);
+        }
         if adds(Feature::ExactRateLimits) {
             self.convert_rate_windows(before);
         }

@@ -30,6 +30,7 @@ mod takeover;
 mod timers;
 mod transaction;
 mod unhandled;
+mod weight;
 
 pub use self::actions::*;
 pub use self::apply::*;
@@ -46,3 +47,4 @@ pub use self::split::*;
 pub use self::takeover::*;
 pub use self::timers::*;
 pub use self::transaction::*;
+pub use self::weight::*;

@@ -18,6 +18,7 @@ pub struct Deadlines {
 impl State {
     pub(crate) fn advance(&mut self, lease_time_ms: LeaseTime, wall_time_ms: WallTime) {
         let meta = &mut self.tables.meta;
+        let wall_time_before = meta.wall_time_ms;
         meta.lease_time_ms = meta.lease_time_ms.max(lease_time_ms);
         if meta.feature_level.has(Feature::DelayClock) {
             meta.delay_time_ms.0 += wall_time_ms.since(meta.wall_time_ms);
@@ -25,6 +26,7 @@ impl State {
         } else {
             meta.wall_time_ms = meta.wall_time_ms.max(wall_time_ms);
         }
+        self.index_expired_keys(wall_time_before);
         self.expire_leases();
         self.release_due();
         self.reopen_rate_limited();

@@ -80,6 +80,7 @@ impl State {
             true => self.index.expirations.insert((expires, seq)),
             false => self.index.expirations.remove(&(expires, seq)),
         };
+        self.index_key(seq);
     }
 
     pub(crate) fn expires(&self, seq: Seq) -> Option<WallTime> {

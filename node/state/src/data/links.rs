@@ -197,7 +197,7 @@ impl State {
     }
 
     /// Changes how one child counts for its parent, and moves the steps that wait for it along.
-    pub(super) fn recount(&mut self, parent: Seq, from: Counted, to: Counted) {
+    pub(crate) fn recount(&mut self, parent: Seq, from: Counted, to: Counted) {
         if from == to || self.tables.tasks.get(parent).is_none() {
             return;
         }

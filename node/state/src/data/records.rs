@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::state::State;
-use crate::format::{ByKey, RecordOrder, Row, SortKey, row_hash};
-use crate::model::{Direction, Key, Name, NamespaceId, Part, RecordRow, charge};
+use crate::format::{ByKey, RecordOrder, Row, SortKey, hash_at};
+use crate::model::{Direction, Key, Level, Name, NamespaceId, Part, RecordRow, charge};
 
 impl State {
     /// The record with this key, unless it has expired.
@@ -166,9 +166,20 @@ impl State {
         self.change_hash(&Row::Compacted(namespace, revision), u128::wrapping_add);
     }
 
+    /// Converts the state hash from how the level `before` hashes large values.
+    pub(crate) fn rehash_large_values(&mut self, before: Level) {
+        let records = self.tables.records.live.clone();
+        for record in records.iter().filter(|it| it.digest().is_some()) {
+            let row = Row::Record(Cow::Borrowed(record));
+            let old = hash_at(before, &row, &mut self.scratch);
+            self.tables.records.hash = self.tables.records.hash.wrapping_sub(old);
+            self.change_hash(&row, u128::wrapping_add);
+        }
+    }
+
     /// Adds a row to the state hash, or subtracts it.
     pub(crate) fn change_hash(&mut self, row: &Row<'_>, change: fn(u128, u128) -> u128) {
-        let hash = row_hash(row, &mut self.scratch);
+        let hash = hash_at(self.feature_level(), row, &mut self.scratch);
         self.tables.records.hash = change(self.tables.records.hash, hash);
     }
 }

@@ -4,7 +4,10 @@
 use std::sync::Arc;
 
 use super::{OtherEffects, State};
-use crate::model::{Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow, charge};
+use crate::index::KeyHolder;
+use crate::model::{
+    Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow, WallTime, charge,
+};
 
 impl State {
     /// Whether the task was created with the same unique key, or likewise without one. Always true up to feature level
@@ -24,19 +27,22 @@ impl State {
     ) -> Option<(&TaskRow, bool)> {
         let key: Arc<str> = unique.key.as_str().into();
         let is_held = |row: &TaskRow| other_effects.held.contains(&row.id);
-        let holders = |is_running| {
-            let entry = |seq| (queue, key.clone(), is_running, seq);
+        let holders = |holder| {
+            let entry = |seq| (queue, key.clone(), holder, seq);
             let entries = self.index.keys.range(entry(Seq::MIN)..=entry(Seq::MAX));
             let rows = entries.filter_map(|(.., seq)| Some(&**self.tables.tasks.get(*seq)?));
-            rows.filter(|row| {
-                let is_expired =
-                    self.feature_level().has(Feature::EagerExpiration) && self.is_expired(row);
-                !is_expired && !other_effects.finished.contains(&row.id)
-            })
+            rows.filter(|row| !other_effects.finished.contains(&row.id))
         };
-        let waiting = holders(false).find(|row| unique.running || !is_held(row));
-        let running = unique.running.then(|| holders(true).next()).flatten();
-        let row = waiting.into_iter().chain(running).min_by_key(|it| it.seq)?;
+        let first_idle = |holder| holders(holder).find(|row| unique.running || !is_held(row));
+        let expired_hold = !self.feature_level().has(Feature::EagerExpiration);
+        let firsts = [
+            first_idle(KeyHolder::Waiting),
+            expired_hold
+                .then(|| first_idle(KeyHolder::Expired))
+                .flatten(),
+            (unique.running.then(|| holders(KeyHolder::Running).next())).flatten(),
+        ];
+        let row = firsts.into_iter().flatten().min_by_key(|it| it.seq)?;
         let is_running = is_held(row) || row.state() == TaskState::Running;
         Some((row, unique.replace && !is_running))
     }
@@ -57,21 +63,41 @@ impl State {
         let Some(row) = self.tables.tasks.get(seq) else {
             return;
         };
-        let entry = |is_running| (row.queue, key.key.clone(), is_running, seq);
-        self.index.keys.remove(&entry(false));
-        self.index.keys.remove(&entry(true));
-        if row.finished_ms().is_none() {
-            let is_running = row.state() == TaskState::Running;
-            self.index.keys.insert(entry(is_running));
+        let holder = match row.state() {
+            _ if row.finished_ms().is_some() => None,
+            TaskState::Running => Some(KeyHolder::Running),
+            _ if self.is_expired(row) => Some(KeyHolder::Expired),
+            _ => Some(KeyHolder::Waiting),
+        };
+        let (queue, key) = (row.queue, key.key.clone());
+        self.unindex_key(queue, &key, seq);
+        self.index
+            .keys
+            .extend(holder.map(|it| (queue, key, it, seq)));
+    }
+
+    /// Follows a change of the wall clock, in either direction.
+    pub(crate) fn index_expired_keys(&mut self, before: WallTime) {
+        if self.index.keys.is_empty() {
+            return;
+        }
+        let now = self.now().wall_time_ms;
+        let passed = (before.min(now), Seq::MIN)..(before.max(now), Seq::MIN);
+        let seqs = self.index.expirations.range(passed).map(|(_, seq)| *seq);
+        for seq in Vec::from_iter(seqs.filter(|seq| self.tables.keys.contains_key(seq))) {
+            self.index_key(seq);
         }
     }
 
     /// Cleans up after a task that was just deleted.
     pub(crate) fn delete_key(&mut self, task: &TaskRow) {
         if let Some(row) = self.tables.keys.take(&task.seq, &mut self.scratch) {
-            let is_running = task.state() == TaskState::Running;
-            let entry = (task.queue, row.key.clone(), is_running, task.seq);
-            self.index.keys.remove(&entry);
+            self.unindex_key(task.queue, &row.key, task.seq);
         }
+    }
+
+    fn unindex_key(&mut self, queue: QueueId, key: &Arc<str>, seq: Seq) {
+        let mut holders = [KeyHolder::Waiting, KeyHolder::Running, KeyHolder::Expired].into_iter();
+        holders.any(|it| self.index.keys.remove(&(queue, key.clone(), it, seq)));
     }
 }

@@ -17,7 +17,7 @@ use crate::index::{Child, Liveness};
 use crate::model::{
     Counted, Feature, LimitKind, Phase, Rejection, Seq, TaskRow, TaskState, failure,
 };
-use limits::WORKFLOW_STEPS_MAX;
+use limits::{CLEANUP_CHAIN_STEPS_MAX, WORKFLOW_STEPS_MAX};
 
 impl TaskRow {
     pub(crate) fn is_stopped(&self) -> bool {
@@ -188,7 +188,11 @@ impl State {
     /// Names the step that failed first in the chain, which is the one to retry.
     fn reason_to_stop(&self, seq: Seq) -> Box<str> {
         let first = |seq| self.children_of(seq, Child::Open).next();
-        let mut earlier = iter::successors(first(seq), |row| first(row.seq));
+        let steps_max = match self.feature_level().has(Feature::ShortStopReasons) {
+            true => 1 + CLEANUP_CHAIN_STEPS_MAX,
+            false => usize::MAX,
+        };
+        let mut earlier = iter::successors(first(seq), |row| first(row.seq)).take(steps_max);
         match earlier.find(|row| row.state() != TaskState::Completed) {
             Some(child) if child.is_stopped() => child.history().error.clone().unwrap_or_default(),
             Some(child) => format!("{}{}", failure::STOPPED, child.id).into(),

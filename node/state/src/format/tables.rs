@@ -128,8 +128,7 @@ impl Tables {
 
     /// The state hash. Most tables maintain their sums incrementally, so the cost is linear in the number of queues.
     pub fn hash(&self) -> u128 {
-        let mut rows = RowsHash::default();
-        rows.meta(&self.meta);
+        let mut rows = RowsHash::new(&self.meta);
         self.namespace_and_queue_rows()
             .chain(self.settings())
             .chain(self.store_rows())
@@ -155,8 +154,7 @@ impl Tables {
 
     /// Recomputes `hash` from all rows, ignoring the cached sums.
     pub fn rehash(&self) -> u128 {
-        let mut rows = RowsHash::default();
-        rows.meta(&self.meta);
+        let mut rows = RowsHash::new(&self.meta);
         self.rows().for_each(|row| rows.row(&row));
         rows.sum()
     }

@@ -27,6 +27,15 @@ impl ClaimId {
     }
 }
 
+/// An unfinished task, as its unique key sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum KeyHolder {
+    Waiting,
+    Running,
+    /// No entry has discarded it yet.
+    Expired,
+}
+
 #[derive(Default)]
 pub(crate) struct TaskIndex {
     pub namespaces: BTreeMap<Name, NamespaceId>,
@@ -64,8 +73,8 @@ pub(crate) struct TaskIndex {
     pub claims: BTreeSet<(NamespaceId, ClaimId, u32, Seq)>,
     /// Running suspects by (namespace, worker, seq).
     pub suspects: BTreeSet<(NamespaceId, Arc<str>, Seq)>,
-    /// Unfinished tasks with a unique key, by (queue, key, whether it is running, seq).
-    pub keys: BTreeSet<(QueueId, Arc<str>, bool, Seq)>,
+    /// Unfinished tasks with a unique key.
+    pub keys: BTreeSet<(QueueId, Arc<str>, KeyHolder, Seq)>,
     /// Queues in which a task may have become claimable since the last `take_ready_queues`.
     pub ready_queues: BTreeSet<QueueId>,
     /// Rate-limited queues, by the time at which they may start a task again.
@@ -176,14 +185,13 @@ impl TaskIndex {
     }
 
     /// The running tasks of a claim, in the order of its first response.
-    pub fn claimed(&self, namespace: NamespaceId, claim_id: &str) -> Vec<Seq> {
+    pub fn claimed(&self, namespace: NamespaceId, claim_id: &str) -> impl Iterator<Item = Seq> {
         let (hash, text) = (xxh3_64(claim_id.as_bytes()), Arc::default());
         self.claims
             .range((namespace, ClaimId { hash, text }, 0, Seq::MIN)..)
-            .take_while(|(of, id, ..)| *of == namespace && id.hash == hash)
-            .filter(|(_, id, ..)| *id.text == *claim_id)
+            .take_while(move |(of, id, ..)| *of == namespace && id.hash == hash)
+            .filter(move |(_, id, ..)| *id.text == *claim_id)
             .map(|(_, _, _, seq)| *seq)
-            .collect()
     }
 
     pub fn runs_suspect(&self, namespace: NamespaceId, worker: &str) -> bool {

@@ -125,4 +125,7 @@ features! {
     11 ProgressClearsSuspects "New progress ends a task's crash isolation, and an isolated task has its own phase.";
     11 SqsRedelivery         "A message that an SQS consumer does not delete returns at once, however often it was received.";
     11 AddToEmptyLocks       "An add counts from 0 on a record that an ephemeral lock created. Before, it was rejected.";
+    11 ValueDigests          "A large value is hashed once, apart from its record's lease, and is never a number.";
+    11 ReplacedSteps         "A parent keeps waiting while one child replaces another. Before, it moved on and back.";
+    11 ShortStopReasons      "A stopped step looks for the cause through a limited number of cleanup steps.";
 }

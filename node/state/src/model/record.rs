@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{DelayTime, LeaseTime, Meta, NamespaceId, WriteRejection};
 
 /// Sharing a value allocates about as much as copying one of this size.
 const COPIED_BYTES_MAX: usize = 64;
+/// A larger value has a digest. The state hash depends on this.
+const SMALL_VALUE_BYTES_MAX: usize = 1 << 10;
+const DIGEST_BYTES: usize = size_of::<u128>();
 
 /// Persisted as `StoredRecord`. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +21,7 @@ pub struct RecordRow {
     /// When the TTL ends, or `NONE`. A leased record does not expire.
     pub end_ms: DelayTime,
     pub lease: Option<Box<LeaseRow>>,
-    /// The key followed by the value, in a single allocation.
+    /// The key, the value and any digest, in a single allocation.
     pub(crate) text: Arc<[u8]>,
     pub namespace: NamespaceId,
     pub(crate) key_bytes: u16,
@@ -28,11 +32,14 @@ pub struct RecordRow {
 impl RecordRow {
     /// An unleased record without a TTL. The key must be at most 512 bytes.
     pub fn new(namespace: NamespaceId, revision: u64, key: &str, value: &[u8]) -> RecordRow {
+        let digest = (value.len() > SMALL_VALUE_BYTES_MAX).then(|| xxh3_128(value).to_le_bytes());
         RecordRow {
             revision,
             end_ms: DelayTime::NONE,
             lease: None,
-            text: [key.as_bytes(), value].concat().into(),
+            text: [key.as_bytes(), value, digest.as_slice().as_flattened()]
+                .concat()
+                .into(),
             namespace,
             key_bytes: key.len() as u16,
             removed: false,
@@ -73,20 +80,26 @@ impl RecordRow {
     }
 
     pub fn value(&self) -> &[u8] {
-        &self.text[self.key_bytes.into()..]
+        &self.text[self.key_bytes.into()..self.bytes() as usize]
+    }
+
+    /// The hash of a large value, so that a change of the lease need not read the value.
+    pub(crate) fn digest(&self) -> Option<&[u8; DIGEST_BYTES]> {
+        let is_large = self.text.len() - usize::from(self.key_bytes) > SMALL_VALUE_BYTES_MAX;
+        self.text.last_chunk().filter(|_| is_large)
     }
 
     /// Shares a large value with the row, because one entry may return it a thousand times.
     pub fn shared_value(&self) -> Bytes {
         match self.value() {
             value if value.len() <= COPIED_BYTES_MAX => Bytes::copy_from_slice(value),
-            _ => Bytes::from_owner(self.text.clone()).slice(usize::from(self.key_bytes)..),
+            value => Bytes::from_owner(self.text.clone()).slice_ref(value),
         }
     }
 
     /// The size of the key and value.
     pub fn bytes(&self) -> u64 {
-        self.text.len() as u64
+        (self.text.len() - self.digest().map_or(0, |it| it.len())) as u64
     }
 
     /// The lease, unless it has expired.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::search::{Search, StepEnd};
 use crate::data::State;
-use crate::model::{Name, Part, Pause, Resource, Seq, TaskId, TaskState, TaskView, Token};
+use crate::model::{Name, Part, Pause, Resource, Seq, TaskId, TaskRow, TaskState, TaskView, Token};
 use limits::RESPONSE_BYTES_MAX;
 
 /// The snapshot size of a row, excluding its payload, result and error.
@@ -125,9 +125,18 @@ impl State {
 
     /// Whether tasks are still running under this claim id, so that a retry would get them.
     pub fn holds_claim(&self, namespace: &Name, claim_id: &str) -> bool {
-        self.index
-            .namespace(namespace)
-            .is_some_and(|namespace| !self.index.claimed(namespace, claim_id).is_empty())
+        self.held_by(namespace, claim_id).next().is_some()
+    }
+
+    /// The tasks that are running under a claim id, in the order of its first response.
+    pub(crate) fn held_by(
+        &self,
+        namespace: &Name,
+        claim_id: &str,
+    ) -> impl Iterator<Item = &TaskRow> {
+        let namespace = self.index.namespace(namespace).into_iter();
+        let seqs = namespace.flat_map(move |namespace| self.index.claimed(namespace, claim_id));
+        seqs.filter_map(|seq| self.tables.tasks.get(seq).map(|row| &**row))
     }
 
     pub fn task_rows(&self) -> u64 {

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 /// Is called on the applying thread, under the state's lock.
 pub trait ApplyObserver: Send + Sync {
     /// Before each entry.
-    fn applying(&self, index: u64);
+    fn applying(&self, index: u64, began: Instant);
     /// After each entry.
     fn applied(&self, took: Duration);
     /// After the last entry under one lock, unless an entry has panicked.

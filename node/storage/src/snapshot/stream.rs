@@ -15,8 +15,7 @@ pub fn verify_stream(input: impl Read + Send) -> io::Result<Checked> {
     if blocks.kind != Kind::Snapshot {
         bail_corrupt!("expected a snapshot, found a checkpoint");
     }
-    let mut rows = RowsHash::default();
-    rows.meta(&blocks.header.meta);
+    let mut rows = RowsHash::new(&blocks.header.meta);
     let checked = blocks.each(|record, _| {
         if let (Some(expected), Some(payload)) = (record.row.payload(), record.payload) {
             expected.check(payload)?;

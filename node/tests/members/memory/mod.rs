@@ -1,6 +1,7 @@
 //! The overload test: one namespace floods three members that have a real memory limit and a real volume size.
 
 mod cgroup;
+mod claims;
 mod conflicts;
 mod crashing_entry;
 mod limited;

@@ -10,7 +10,8 @@ use crate::plan::pod_diff::PodChange;
 use crate::plan::roster::MemberRole;
 use crate::world::{Leader, Pod, StartMode};
 
-/// Whether the pod can change without affecting the quorum: it is not running, or has never voted.
+/// Whether the pod can change without affecting the quorum: it is not running, has never voted, or is blocked by a slow
+/// entry in a store without a leader.
 pub fn is_idle(draft: &Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     let is_alive = |leader: Leader<'_>| leader.is_alive(pod.member);
     let never_voted = match (role, draft.job()) {
@@ -21,12 +22,15 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
         }
         _ => false,
     };
+    let member = draft.observed.members.get(&pod.member);
+    let is_blocked = member.is_some_and(|it| it.slow_entry.is_some());
     pod.start == StartMode::Inspect
         || draft.recorded.standby.is_some()
         // A restore starts over with the memory that its data needs.
         || (pod.start == StartMode::Restore && pod.memory_limit < Some(draft.desired.memory.current)
             && draft.desired.memory.is_automatic())
         || never_voted
+        || (is_blocked && draft.leader.is_none())
         || (!pod.runs() && !draft.leader.is_some_and(is_alive))
 }
 

@@ -37,7 +37,10 @@ impl World {
     /// Crashes each container that replays the entry. It then waits for `restart_crashed`.
     pub(super) fn crash_members(&mut self) {
         for pod in self.objects.pods.values_mut().filter(|pod| pod.runs()) {
-            let disk = self.disks.get(&pod.volume_uid);
+            let disk = self
+                .disks
+                .get(&pod.volume_uid)
+                .filter(|it| !it.is_entry_slow);
             let entry = disk.and_then(|disk| crashes_on(pod, disk)).cloned();
             if let Some((entry, container)) = entry.zip(pod.container.clone()) {
                 pod.crashes = vec![Crash { container, entry }];

@@ -39,6 +39,8 @@ pub struct Disk {
     pub came_back_from: Option<Lineage>,
     /// An entry in the log that crashes the member.
     pub crashes_on: Option<EntryName>,
+    /// That entry blocks the member instead.
+    pub is_entry_slow: bool,
     /// Index of the oldest checkpoint.
     pub checkpoint_index: u64,
 }
@@ -402,7 +404,13 @@ impl Raft {
             let Some(disk) = disks.get(&volume.uid).filter(|disk| !disk.is_off) else {
                 continue;
             };
-            if crashes_on(pod, disk).is_some() {
+            if let Some(entry) = crashes_on(pod, disk) {
+                let silent = Member {
+                    link: Link::Silent,
+                    report: None,
+                    slow_entry: Some(Box::new(entry.clone())),
+                };
+                reports.extend(disk.is_entry_slow.then_some((pod.member, silent)));
                 continue;
             }
             let report = self.report(objects, disks, pod, &volume.uid, disk);
@@ -411,6 +419,7 @@ impl Raft {
                 Member {
                     link: Link::Connected,
                     report: Some(Box::new(report)),
+                    slow_entry: None,
                 },
             );
         }

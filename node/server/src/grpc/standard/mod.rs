@@ -18,6 +18,7 @@ use prost::Message;
 use taskstore_wire::frames;
 use tonic::Status;
 
+use crate::net::backpressure::Delivery;
 use crate::net::connection::ConnectionState;
 use crate::net::http2::{ResponseWriter, streaming_response};
 use crate::port::ClientPort;
@@ -95,7 +96,10 @@ impl Call<'_> {
         let mut framed = BytesMut::new();
         frames::put(message, &mut framed);
         let bytes = framed.len() + extra_bytes;
-        let permit = self.port.responses.take(bytes, true, self.connection)?;
+        let permit = self
+            .port
+            .responses
+            .take(bytes, Delivery::Optional, self.connection)?;
         let sent = self.writer.send(permit.into_chunk(framed.into()));
         sent.map_err(|error| Status::cancelled(error.to_string()))
     }

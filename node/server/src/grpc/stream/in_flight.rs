@@ -12,13 +12,14 @@ use tokio::time::Instant;
 
 use crate::error::ApiResult;
 use crate::handlers::dispatch::EncodedResponse;
+use crate::net::backpressure::Delivery;
 use crate::net::connection::Slot;
 use service::pool::Permit;
 
 pub struct Call<'a> {
     pub number: u64,
     pub times_out_at: Instant,
-    pub is_read: bool,
+    pub delivery: Delivery,
     pub response: BoxFuture<'a, ApiResult<EncodedResponse>>,
     pub slot: Slot,
     pub _request: Permit,

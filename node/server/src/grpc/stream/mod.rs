@@ -35,6 +35,7 @@ use crate::auth::Token;
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher, EncodedResponse};
 use crate::handlers::operations::Operation;
+use crate::net::backpressure::Delivery;
 use crate::net::body::{ARRIVAL_TIMEOUT, too_slow};
 use crate::net::connection::ConnectionState;
 use crate::net::http2::{STREAM_WINDOW_BYTES, streaming_response};
@@ -297,7 +298,7 @@ impl<'a> Session<'a> {
         Ok(Call {
             number: call.number,
             times_out_at: started + port.call_timeout,
-            is_read: operation.is_read,
+            delivery: operation.delivery,
             response,
             slot,
             _request: permit,
@@ -350,7 +351,7 @@ impl<'a> Session<'a> {
             drop(response.permit);
             let message = response.bytes;
             Ok((
-                budget.take(message.len(), call.is_read, self.connection)?,
+                budget.take(message.len(), call.delivery, self.connection)?,
                 message,
             ))
         });
@@ -373,7 +374,11 @@ impl<'a> Session<'a> {
         let status = Status::from(problem);
         let error = status.details();
         // Small responses always get a permit.
-        if let Ok(permit) = self.port.responses.take(error.len(), true, self.connection) {
+        if let Ok(permit) =
+            self.port
+                .responses
+                .take(error.len(), Delivery::Optional, self.connection)
+        {
             let response = envelope::Response {
                 number,
                 error,

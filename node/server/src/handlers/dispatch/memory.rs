@@ -6,6 +6,7 @@ use std::task::Poll;
 
 use super::Dispatcher;
 use crate::error::{ApiResult, Problem, Reason};
+use crate::net::backpressure::Delivery;
 use crate::net::connection::ConnectionState;
 use service::pool::{CALL_BYTES, Permit, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use service::request::Response;
@@ -13,18 +14,14 @@ use service::request::Response;
 const EVICTED_RETRY_MS: u64 = 1_000;
 
 impl Dispatcher {
-    /// Reserves memory to encode a response. It can be rejected only if its request has changed nothing.
+    /// Reserves memory to encode a response, unless it is small.
     pub(crate) fn reserve_response(
         &self,
         bytes: usize,
-        changed_nothing: bool,
+        delivery: Delivery,
     ) -> ApiResult<Option<Permit>> {
-        let copies = RESPONSE_COPIES * bytes;
-        Ok(match bytes {
-            ..=SMALL_RESPONSE_BYTES => None,
-            _ if changed_nothing => Some(self.pool.reserve(None, copies, Priority::Normal)?),
-            _ => Some(self.pool.permit(None).force(copies)),
-        })
+        let reserve = || delivery.reserve(&self.pool, None, RESPONSE_COPIES * bytes);
+        (bytes > SMALL_RESPONSE_BYTES).then(reserve).transpose()
     }
 
     /// Reserves memory for the concurrent calls of one request.

@@ -1,4 +1,5 @@
-//! Random log entries, for the model tests, the comparison with reloaded states, recorded logs and the fuzzer.
+//! Random log entries, for the model tests, the comparison with reloaded states, recorded logs, the search for costly
+//! entries and the fuzzer.
 //!
 //! Nothing can be left out by accident. Messages are built without defaults, and enums with `any_variant!`, so a new
 //! setting, field, command or action does not compile until it is generated here.
@@ -7,10 +8,14 @@
 //! getting far.
 
 mod actions;
+mod amplify;
 mod choices;
 mod commands;
+mod cost;
 mod creates;
 mod leases;
+mod load;
+mod names;
 mod run;
 mod schedules;
 mod settings;
@@ -20,5 +25,7 @@ mod transactions;
 
 pub use self::choices::Choices;
 pub use self::commands::{Generator, QUEUES};
+pub use self::cost::{CostCheck, MeasureHeap, MeteredStore, SIZES};
+pub use self::load::Load;
 pub use self::run::Run;
 pub use self::topics::{Topic, Topics};

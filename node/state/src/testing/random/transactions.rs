@@ -61,7 +61,13 @@ impl Draw<'_> {
 
     /// A key, with its record's revision and lease token, which may be outdated.
     fn record(&self) -> (Key, u64, Token) {
-        let key = key(&self.below(12).to_string());
+        let index = &self.state.record_index;
+        let known = match self.below(3) {
+            0 => self.any(index.leases.iter()),
+            1 => self.any(index.changes.iter()),
+            _ => None,
+        };
+        let key = known.map_or_else(|| key(&self.below(12).to_string()), |row| key(row.key()));
         let found = self.state.record(&self.namespace, &key);
         let (revision, token) = found.map_or((0, 0), |row| (row.revision, row.lease_token));
         let outdated = |number: u64| number.saturating_sub(self.percent(10).into());
@@ -133,7 +139,7 @@ impl Draw<'_> {
                 let (key, _, token) = self.record();
                 Effect::Release(Release { key, token })
             },
-            Effect::Extend(_), 1 => Effect::Extend(ExtendLease { held: self.held(), lease_ms: self.lease_ms() }),
+            Effect::Extend(_), 2 => Effect::Extend(ExtendLease { held: self.held(), lease_ms: self.lease_ms() }),
             Effect::Settle(_), 4 * tasks => Effect::Settle(self.settle_effect()),
             Effect::Progress(_), at(Feature::TransactionProgress) => {
                 let Lease { id, token, .. } = self.lease();

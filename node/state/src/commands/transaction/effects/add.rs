@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
+use crate::format::read_all;
 use crate::model::{Feature, Key, RecordRow, Rejection};
 use crate::validate::{Fields, Invalid};
 
@@ -49,6 +50,9 @@ impl EffectRule for Add {
                     && row.value().is_empty()
         };
         let value = match found {
+            Some(row) if row.digest().is_some() && level.has(Feature::ValueDigests) => {
+                return Err(not_a_number().into());
+            }
             Some(row) if !is_lock(row) => number(row.value()).ok_or_else(not_a_number)?,
             _ => 0,
         };
@@ -70,5 +74,9 @@ impl EffectRule for Add {
 
 /// Ignores surrounding whitespace, which text tools often add.
 fn number(value: &[u8]) -> Option<i64> {
-    std::str::from_utf8(value).ok()?.trim().parse().ok()
+    std::str::from_utf8(read_all(value))
+        .ok()?
+        .trim()
+        .parse()
+        .ok()
 }
