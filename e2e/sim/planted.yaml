@@ -180,8 +180,8 @@
   seed: 13
   edits:
     - file: node/state/src/data/unique_keys.rs
-      find: let running = unique.running.then(
-      replace: let running = (unique.running && !BUG).then(
+      find: (unique.running.then(
+      replace: ((unique.running && !BUG).then(
 
 - name: parts-deleted-before-manifest
   violates: WholeBackups

@@ -415,6 +415,7 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
     let router = server::health::router(Health {
         runtime: tokio::runtime::Handle::current(),
         applying: Arc::new(|| Box::pin(std::future::pending())),
+        slow_entry: Arc::new(|| Box::pin(std::future::pending())),
         readiness: Arc::new(move || receiver.borrow().clone()),
         metrics: metrics.clone(),
         refresh,

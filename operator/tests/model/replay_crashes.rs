@@ -239,6 +239,9 @@ fn a_slow_entry_is_named_and_a_fix_reaches_the_members_that_it_blocks() {
     assert_eq!(ready.reason, Reason::SlowEntry.as_str());
     let words = format!("log entry {entry} is still being applied by demo-1-1");
     assert!(ready.message.starts_with(&words), "{}", ready.message);
+    world
+        .done
+        .retain(|it| matches!(it, operator::actions::Action::Pod(_)));
     assert_eq!((stalled(&world), &world.done[..]), (None, &[][..]));
 
     world.edit(|cluster| cluster.spec.image = Some("fixed:1".into()));

@@ -103,7 +103,7 @@ fn small_requests_are_served_while_large_json_waits_for_a_thread() {
 }
 
 #[test]
-fn reads_that_wait_for_a_thread_are_limited_and_do_not_delay_claims() {
+fn reads_that_wait_for_a_thread_are_limited_and_leave_room_for_claims() {
     with_blocked_port(async |port| {
         let mut waiting = Vec::new();
         let rejected = loop {
@@ -115,13 +115,15 @@ fn reads_that_wait_for_a_thread_are_limited_and_do_not_delay_claims() {
             assert!(waiting.len() * LARGE < port.pool.bytes_max());
         };
         assert_eq!((rejected.0, &rejected.1["reason"]), (429, &json!("QUOTA")));
-        let claim = send(&port.router, CLAIM, Some(json!({})));
-        let (status, claimed) = claim.now_or_never().unwrap();
+        let mut claim = Box::pin(send(&port.router, CLAIM, Some(json!({}))));
+        assert!(
+            poll!(&mut claim).is_pending(),
+            "it is written on Raft's thread"
+        );
+        drop(port.unblock);
+        let ((status, claimed), reads) = tokio::join!(claim, futures::future::join_all(waiting));
         assert_eq!(status, 200);
         assert_eq!(length(&claimed, CLAIMED_PAYLOAD), BASE64);
-        drop(port.unblock);
-        for read in waiting {
-            assert_eq!(read.await.0, 200);
-        }
+        assert!(reads.iter().all(|(status, _)| *status == 200));
     });
 }

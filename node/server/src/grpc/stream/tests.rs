@@ -316,7 +316,7 @@ fn only_calls_that_have_timed_out_expire() {
         calls.insert(Call {
             number,
             times_out_at,
-            is_read: false,
+            delivery: Delivery::Repeatable,
             response: Box::pin(std::future::pending()),
             slot: connection.begin_call().unwrap(),
             _request: Pool::new(0).permit(None),

@@ -16,7 +16,7 @@ use crate::model::{CreateTasks, Creation, Key, Name, Resource, TaskId, Token};
 use limits::{CLAIM_BYTES_MAX, COMPLETE_RESULT_BYTES_MAX, PUT_VALUE_BYTES_MAX};
 
 /// At the largest size, a text reaches the limit of a record's value.
-const TEXT_BYTES_PER_SIZE: usize = 2 << 10;
+const TEXT_BYTES_PER_SIZE: usize = 1 << 10;
 
 /// How the lists in a command grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Decides whether the cost of a load's entries grows as a product of their size and the state's.
 //!
-//! A load runs at several sizes, each four times the last. Its cost may grow fourfold, and a product grows sixteenfold.
+//! A load runs at several sizes. At four times the size its cost may grow fourfold, and a product grows sixteenfold.
 //! Fixed costs hide a product at a small size, and a threshold can feign one, so it must show at every size.
 
 use std::collections::HashSet;
@@ -12,8 +12,8 @@ use crate::model::{Level, Limits, LogPosition};
 use crate::testing::{World, budgets};
 use limits::{ENTRY_COMMANDS_MAX, ENTRY_WEIGHT_MAX};
 
-/// Each size with the growth, in percent, that keeps a cost under suspicion. The last is half the limit of a batch.
-pub const SIZES: [(usize, u64); 4] = [(8, 0), (32, 450), (128, 500), (512, 700)];
+/// Each size with the growth, in percent, that keeps a cost under suspicion. The last is the limit of a batch.
+pub const SIZES: [(usize, u64); 5] = [(8, 0), (32, 450), (128, 500), (500, 700), (1_000, 280)];
 const UNITS: [&str; 4] = [
     "row visits",
     "bytes hashed or parsed",

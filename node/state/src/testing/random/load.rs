@@ -107,7 +107,7 @@ impl Load {
         self.phases.truncate(product.phase + 1);
         // A product takes long at the largest size.
         let is_costly = |load: &Load| {
-            let found = load.run(&SIZES[..SIZES.len() - 1]);
+            let found = load.run(&SIZES[..SIZES.len() - 2]);
             found.is_err_and(|it| it.phase == product.phase)
         };
         for phase in (0..self.phases.len()).rev() {

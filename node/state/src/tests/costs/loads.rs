@@ -163,7 +163,7 @@ fn expired_tasks_share_a_unique_key() {
 #[test]
 fn a_large_record_is_extended_and_added_to() {
     assert_no_product(|store, size| {
-        let value = "x".repeat(size << 11);
+        let value = "x".repeat(size << 10);
         store
             .world
             .done(vec![put("locked", &value), put("free", &value)]);
