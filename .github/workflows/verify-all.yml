@@ -32,7 +32,7 @@ jobs:
       - uses: ./.github/actions/setup
       - if: contains(matrix.checks, 'macos')
         run: rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu
-      - if: contains(matrix.checks, 'release')
+      - if: contains(matrix.checks, 'release') || contains(matrix.checks, 'e2e')
         run: rustup target add x86_64-unknown-linux-musl
       # The local cluster needs root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo verify --all ${{ matrix.checks }}

@@ -39,7 +39,7 @@ pub async fn zigbuild(arguments: &[&str]) -> Result<Command> {
 /// Returns the directory with the Python packages of Zig and cargo-zigbuild.
 pub async fn zig() -> Result<PathBuf> {
     let zig = format!("ziglang=={ZIG_VERSION}");
-    python::installed("zig", &["cargo-zigbuild==0.22.3", &zig]).await
+    python::installed("zig", &["cargo-zigbuild==0.25.1", &zig]).await
 }
 
 /// Runs a cargo command for another target, and returns the directory of its binaries. If the target is not installed,

@@ -100,8 +100,8 @@ const MACHINE_IDENTITY: [&str; 4] = [
     "/computeMetadata/",
     "/metadata/identity/",
 ];
-/// The address range of the AWS container credentials endpoints.
-const POD_IDENTITY: &str = "://169.254.170.";
+/// The addresses of the AWS container credentials endpoints.
+const POD_IDENTITY: [&str; 2] = ["://169.254.170.", "://[fd00:ec2::23]"];
 
 /// A redirect to the bucket's real location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -126,7 +126,7 @@ pub fn classify(access: Access, error: &Store) -> (ErrorClass, String) {
     let request = error.to_string();
     let root = causes(error).last().unwrap_or(error).to_string();
     let mut response = Response::read(&root);
-    response.is_of_identity |= request.contains(POD_IDENTITY);
+    response.is_of_identity |= POD_IDENTITY.iter().any(|part| request.contains(part));
     let mut reason = response.reason();
     // Outside a cloud there is no metadata service, so no response means the same as a denial.
     let is_denied = response.status.is_none_or(|status| status < 429);
