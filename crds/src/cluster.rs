@@ -25,6 +25,7 @@ use crate::env::EnvVar;
 use crate::names::MemberId;
 use crate::namespace::{GRANTS_MAX, Grant};
 use crate::quantity::amounts;
+use crate::release::{RollingUpdate, Strategy, UpdateLimits};
 use crate::service::ClientService;
 use crate::status::TaskStoreClusterStatus;
 use crate::template::{PodTemplate, TemplateMetadata};
@@ -66,6 +67,12 @@ use crate::time::TIME_PATTERN;
         type_ = "string",
         description = "Healthy voters out of all voters",
         json_path = ".status.summary.members"
+    ),
+    printcolumn(
+        name = "App",
+        type_ = "string",
+        description = "In sidecar mode, pods whose app is Ready out of the desired pods",
+        json_path = ".status.summary.app"
     ),
     printcolumn(
         name = "Used",
@@ -115,14 +122,14 @@ use crate::time::TIME_PATTERN;
         json_path = ".metadata.creationTimestamp"
     ),
     printcolumn(
-        name = "Memory",
+        name = "Memory-Budget",
         type_ = "string",
         description = "The memory budget",
         json_path = ".status.capacity.memory.budget",
         priority = 1
     ),
     printcolumn(
-        name = "Storage",
+        name = "Storage-Budget",
         type_ = "string",
         description = "The storage budget",
         json_path = ".status.capacity.storage.budget",
@@ -319,6 +326,11 @@ pub struct TaskStoreClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 
+    /// How a change of `template` replaces the app pods, as in a Deployment. The members' pods are always updated one
+    /// at a time. Optional. Mutable: nothing restarts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<Strategy>,
+
     /// Name of the TaskStoreRestore, in the same namespace, that provides the cluster's initial data. The
     /// TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable, but it can be
     /// removed once the store has started.
@@ -336,6 +348,18 @@ impl TaskStoreClusterSpec {
     /// The desired number of pods without a member. `None` without `members`.
     pub fn app_pods(&self) -> Option<i32> {
         Some(self.replicas.saturating_sub(self.members?).max(0))
+    }
+
+    pub fn update_limits(&self) -> UpdateLimits {
+        self.rolling_update().limits(self.replicas)
+    }
+
+    pub(crate) fn rolling_update(&self) -> RollingUpdate {
+        let named = self
+            .strategy
+            .as_ref()
+            .and_then(|it| it.rolling_update.clone());
+        named.unwrap_or_default()
     }
 }
 
@@ -371,6 +395,7 @@ impl Default for TaskStoreClusterSpec {
             service_account_metadata: ServiceAccountMetadata::default(),
             backup: None,
             template: None,
+            strategy: None,
             restored_by: None,
         }
     }

@@ -32,6 +32,7 @@ mod operation;
 pub mod predecessor;
 pub mod quantity;
 pub mod reference;
+pub mod release;
 pub mod restore;
 pub mod schedule;
 pub mod schema;

@@ -23,6 +23,7 @@ pub const HEALTH_PORT: u16 = 7403;
 
 pub const MEMBER_CONTAINER: &str = "taskstore";
 pub const DATA_VOLUME: &str = "data";
+pub const SIZE_VOLUME: &str = "taskstore-volume-size";
 /// The member's certificates and keys.
 pub const TLS_VOLUME: &str = "tls";
 /// The CA that the user's containers trust in sidecar mode.
@@ -79,6 +80,8 @@ pub mod annotation {
     pub const TEMPLATE_HASH: &str = "taskstore.dev/template-hash";
     /// On a pod with a memory limit: the memory request and limit that its hash was computed with, as `REQUEST,LIMIT`.
     pub const MEMORY: &str = "taskstore.dev/memory";
+    /// On a pod: the size of its member's volume in bytes, which limits the storage budget. The member reads it.
+    pub const VOLUME_SIZE: &str = "taskstore.dev/volume-size";
     /// On a PVC: the memory limit that autoscaling has given its member. It outlasts the cluster's status.
     pub const MEMORY_LIMIT: &str = "taskstore.dev/memory-limit";
     /// On a restore test's pod: a digest of the destination, and the directory that it reads.

@@ -82,6 +82,22 @@ pub struct TaskStoreRestoreSpec {
 }
 
 impl TaskStoreRestoreSpec {
+    /// Returns the spec that the new cluster is created with.
+    pub fn cluster_spec(&self) -> Map<String, Value> {
+        let mut spec = self.cluster.spec.clone().unwrap_or_default();
+        if self.cluster.start_app || self.source.follow.is_some() {
+            return spec;
+        }
+        let template = spec.remove("template").unwrap_or_default();
+        // The members' access to the bucket may depend on it.
+        let account = template.pointer("/spec/serviceAccountName").cloned();
+        spec.extend(account.map(|account| ("serviceAccountName".into(), account)));
+        let members = spec.remove("members");
+        spec.extend(members.map(|members| ("replicas".into(), members)));
+        spec.remove("strategy");
+        spec
+    }
+
     /// Whether `restored` is the result that this spec requests.
     pub fn is_satisfied_by(&self, restored: &Restored) -> bool {
         let is_backup =
@@ -155,6 +171,12 @@ pub struct RestoredCluster {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "open_object")]
     pub spec: Option<Map<String, Value>>,
+
+    /// Whether the new cluster runs the app in `spec.template`. Otherwise it is created without `template`, `members`
+    /// and `strategy`, so that no worker runs the restored tasks again by accident. A standby keeps them, and starts the
+    /// app once it is promoted. Defaults to false. Immutable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub start_app: bool,
 
     /// Restores an existing cluster in place. It keeps serving until the restored data is ready, then loses every write
     /// after the restore point. Its old volumes are retained. Optional. Immutable.

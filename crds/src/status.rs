@@ -19,6 +19,7 @@ use crate::divergence::Divergence;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
 use crate::predecessor::{ChosenPredecessor, PredecessorSearch};
+use crate::release::Release;
 use crate::split::{Ownership, PATTERNS_MAX};
 use crate::standby::StandbyStatus;
 use crate::time::RestoreUpto;
@@ -144,6 +145,9 @@ pub struct TaskStoreClusterStatus {
     /// The pods that run the app without a member. Only with `spec.members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_pods: Option<AppPodCounts>,
+    /// Set while a change of the app in sidecar mode is rolling out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
     /// Current conditions of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
@@ -570,6 +574,10 @@ pub struct Summary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub members: Option<String>,
+    /// In sidecar mode, pods whose app is Ready out of the desired pods, such as `9/10`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 24))]
+    pub app: Option<String>,
     /// Reason of the Degraded condition, while that is `True`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -18,10 +18,11 @@ pub struct PodTemplate {
     /// A Kubernetes pod spec with at least one container. `serviceAccountName` replaces the members' ServiceAccount,
     /// and its token is mounted as you specify. Reserved for the member: the container name `taskstore`, the ports 7400
     /// to 7403, and the volume names `data`, `tls`, `taskstore-ca`, `taskstore-clients-ca`, `taskstore-backup`,
-    /// `taskstore-backup-keys`, `taskstore-backup-folder` and, with `access`, `taskstore-tokens`. Not allowed:
-    /// hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds, hostname, subdomain,
-    /// setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst, and a restartPolicy other than Always.
-    /// Required. Mutable: triggers a rolling update. If only your images change, only those containers restart.
+    /// `taskstore-backup-keys`, `taskstore-backup-folder`, `taskstore-volume-size` and `taskstore-member-tokens`. Not
+    /// allowed: hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds, hostname,
+    /// hostnameOverride, subdomain, setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst, and a
+    /// restartPolicy other than Always. Required. Mutable: triggers a rolling update. If only your images change, only
+    /// those containers restart.
     #[schemars(schema_with = "open_object")]
     pub spec: Map<String, Value>,
 }
@@ -30,8 +31,9 @@ pub struct PodTemplate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TemplateMetadata {
-    /// Pod labels, at most 64. The prefix `taskstore.dev/` and the Services' selector labels are reserved. Optional.
-    /// Mutable: triggers a rolling update.
+    /// Pod labels, at most 64. The prefix `taskstore.dev/` and `app.kubernetes.io/component` are reserved. Only
+    /// `template` may set `app.kubernetes.io/name`, and `app.kubernetes.io/managed-by` always names the operator.
+    /// Optional. Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 

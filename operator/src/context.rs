@@ -17,7 +17,9 @@ use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
 use crate::status::Debounce;
-use crate::world::{CertLifetimes, ClusterDomain, Credentials, Key, Responses, key, uid};
+use crate::world::{
+    CertLifetimes, ClusterDomain, Credentials, Key, Responses, Templates, key, uid,
+};
 
 pub struct Context {
     pub client: kube::Client,
@@ -43,6 +45,8 @@ pub struct ClusterMemory {
     pub cluster_uid: String,
     pub credentials: Credentials,
     pub responses: Responses,
+    /// `None` until they are read.
+    pub templates: Option<Templates>,
     /// `spec.access.revoked` at the last refresh of the token signing keys.
     pub revoked: Option<String>,
     pub authorities: Option<Authorities>,

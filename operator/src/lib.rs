@@ -43,6 +43,7 @@ pub mod controller;
 mod described_enum;
 pub mod error;
 pub mod events;
+mod finalizer;
 pub mod first_reports;
 #[cfg(test)]
 mod fixtures;

@@ -12,12 +12,13 @@ use kube::runtime::controller::Action as Requeue;
 use tokio::time::Instant;
 
 use crate::actions::Action;
-use crate::admission::{accepted, admit};
+use crate::admission::admit;
 use crate::apply::status::{is_cache_stale, write_status};
-use crate::apply::{Scope, apply};
+use crate::apply::{Scope, accepted, apply};
 use crate::clock;
 use crate::context::Context;
 use crate::error::{Error, Result, kubernetes};
+use crate::finalizer;
 use crate::first_reports::{must_wait, sync_streams};
 use crate::observe::{Caches, observe};
 use crate::plan::reports::AppPodsState;
@@ -66,7 +67,11 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
     if is_cache_stale(ctx, stored) {
         return Ok(Requeue::requeue(STALE_RETRY));
     }
-    if ctx.reset_if_recreated(stored) {
+    let is_namespace_terminating = ctx.reset_if_recreated(stored);
+    if let Some(requeue) = finalizer::reconcile(ctx, caches, stored, now).await? {
+        return Ok(requeue);
+    }
+    if is_namespace_terminating {
         return Ok(Requeue::await_change());
     }
     if is_managed(stored) && hand_over(&ctx.client, stored).await {
@@ -130,7 +135,12 @@ async fn execute(scope: &Scope<'_>, plan: &mut Plan, now: Timestamp) -> Result {
 /// Combines the caches with this process's in-memory state.
 async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Result<Observed> {
     let key = &key(cluster);
+    if cluster.spec.template.is_some() && ctx.memory(key, |memory| memory.templates.is_none()) {
+        let templates = accepted::templates(&ctx.client, cluster).await?;
+        ctx.memory(key, |memory| memory.templates = Some(templates));
+    }
     let known = Observed {
+        templates: ctx.memory(key, |memory| memory.templates.clone()),
         credentials: ctx.memory(key, |memory| memory.credentials.clone()),
         responses: ctx.memory(key, |memory| memory.responses.clone()),
         members: ctx.members.known(key),

@@ -30,6 +30,10 @@ spec:
       jsonPath: .status.summary.members
       name: Members
       type: string
+    - description: In sidecar mode, pods whose app is Ready out of the desired pods
+      jsonPath: .status.summary.app
+      name: App
+      type: string
     - description: Use of the fuller budget, memory or storage
       jsonPath: .status.summary.used
       name: Used
@@ -63,12 +67,12 @@ spec:
       type: date
     - description: The memory budget
       jsonPath: .status.capacity.memory.budget
-      name: Memory
+      name: Memory-Budget
       priority: 1
       type: string
     - description: The storage budget
       jsonPath: .status.capacity.storage.budget
-      name: Storage
+      name: Storage-Budget
       priority: 1
       type: string
     - description: The state of autoscaling
@@ -568,7 +572,7 @@ spec:
                           description: Selects a key of a ConfigMap.
                           properties:
                             key:
-                              description: The key to select.
+                              description: The key to select from the ConfigMap's Data field. Keys in the BinaryData field are not currently propagated to container env vars.
                               maxLength: 1024
                               type: string
                             name:
@@ -595,6 +599,32 @@ spec:
                               type: string
                           required:
                           - fieldPath
+                          type: object
+                        fileKeyRef:
+                          description: FileKeyRef selects a key of the env file. Requires the EnvFiles feature gate to be enabled.
+                          properties:
+                            key:
+                              description: The key within the env file. An invalid key will prevent the pod from starting. The keys defined within a source may consist of any printable ASCII characters except '='. During Alpha stage of the EnvFiles feature gate, the key size is limited to 128 characters.
+                              maxLength: 1024
+                              type: string
+                            optional:
+                              description: |-
+                                Specify whether the file or its key must be defined. If the file or key does not exist, then the env var is not published. If optional is set to true and the specified key does not exist, the environment variable will not be set in the Pod's containers.
+
+                                If optional is set to false and the specified key does not exist, an error will be returned during Pod creation.
+                              type: boolean
+                            path:
+                              description: The path within the volume from which to select the file. Must be relative and may not contain the '..' path or start with '..'.
+                              maxLength: 1024
+                              type: string
+                            volumeName:
+                              description: The name of the volume mount containing the env file.
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - key
+                          - path
+                          - volumeName
                           type: object
                         resourceFieldRef:
                           description: 'Selects a resource of the container: only resources limits and requests (limits.cpu, limits.memory, limits.ephemeral-storage, requests.cpu, requests.memory and requests.ephemeral-storage) are currently supported.'
@@ -764,8 +794,9 @@ spec:
                       maxLength: 1024
                       type: string
                     description: |-
-                      Pod labels, at most 64. The prefix `taskstore.dev/` and the Services' selector labels are reserved. Optional.
-                      Mutable: triggers a rolling update.
+                      Pod labels, at most 64. The prefix `taskstore.dev/` and `app.kubernetes.io/component` are reserved. Only
+                      `template` may set `app.kubernetes.io/name`, and `app.kubernetes.io/managed-by` always names the operator.
+                      Optional. Mutable: triggers a rolling update.
                     maxProperties: 64
                     type: object
                 type: object
@@ -1397,7 +1428,7 @@ spec:
                         description: Describes pod anti-affinity scheduling rules (e.g. avoid putting this pod in the same node, zone, etc. as some other pod(s)).
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The scheduler will prefer to schedule pods to nodes that satisfy the anti-affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling anti-affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
+                            description: The scheduler will prefer to schedule pods to nodes that satisfy the anti-affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling anti-affinity expressions, etc.), compute a sum by iterating through the elements of this field and subtracting "weight" from the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
                             items:
                               description: The weights of all of the matched WeightedPodAffinityTerm fields are added per-node to find the most preferred node(s)
                               properties:
@@ -1668,7 +1699,7 @@ spec:
                           maxLength: 1024
                           type: string
                         operator:
-                          description: Operator represents a key's relationship to the value. Valid operators are Exists and Equal. Defaults to Equal. Exists is equivalent to wildcard for value, so that a pod can tolerate all taints of a particular category.
+                          description: Operator represents a key's relationship to the value. Valid operators are Exists, Equal, Lt, and Gt. Defaults to Equal. Exists is equivalent to wildcard for value, so that a pod can tolerate all taints of a particular category. Lt and Gt perform numeric comparisons (requires feature gate TaintTolerationComparisonOperators).
                           maxLength: 1024
                           type: string
                         tolerationSeconds:
@@ -1845,6 +1876,44 @@ spec:
                     - Delete
                     type: string
                 type: object
+              strategy:
+                description: |-
+                  How a change of `template` replaces the app pods, as in a Deployment. The members' pods are always updated one
+                  at a time. Optional. Mutable: nothing restarts.
+                properties:
+                  rollingUpdate:
+                    description: Limits of the rolling update. Defaults to 25% each. Mutable.
+                    properties:
+                      maxSurge:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: |-
+                          How many pods may run in addition to `replicas`: a number, or a percentage of `replicas`, rounded up. Defaults
+                          to 25%. Mutable.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      maxUnavailable:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: |-
+                          How many app pods may be unavailable: a number, or a percentage of `replicas`, rounded down. Defaults to 25%.
+                          Mutable.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    type: object
+                  type:
+                    description: Must be RollingUpdate, because the members' pods cannot all stop at once. Defaults to RollingUpdate. Mutable.
+                    enum:
+                    - RollingUpdate
+                    - null
+                    type: string
+                type: object
               template:
                 description: |-
                   Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. To run
@@ -1867,8 +1936,9 @@ spec:
                           maxLength: 1024
                           type: string
                         description: |-
-                          Pod labels, at most 64. The prefix `taskstore.dev/` and the Services' selector labels are reserved. Optional.
-                          Mutable: triggers a rolling update.
+                          Pod labels, at most 64. The prefix `taskstore.dev/` and `app.kubernetes.io/component` are reserved. Only
+                          `template` may set `app.kubernetes.io/name`, and `app.kubernetes.io/managed-by` always names the operator.
+                          Optional. Mutable: triggers a rolling update.
                         maxProperties: 64
                         type: object
                     type: object
@@ -1877,10 +1947,11 @@ spec:
                       A Kubernetes pod spec with at least one container. `serviceAccountName` replaces the members' ServiceAccount,
                       and its token is mounted as you specify. Reserved for the member: the container name `taskstore`, the ports 7400
                       to 7403, and the volume names `data`, `tls`, `taskstore-ca`, `taskstore-clients-ca`, `taskstore-backup`,
-                      `taskstore-backup-keys`, `taskstore-backup-folder` and, with `access`, `taskstore-tokens`. Not allowed:
-                      hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds, hostname, subdomain,
-                      setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst, and a restartPolicy other than Always.
-                      Required. Mutable: triggers a rolling update. If only your images change, only those containers restart.
+                      `taskstore-backup-keys`, `taskstore-backup-folder`, `taskstore-volume-size` and `taskstore-member-tokens`. Not
+                      allowed: hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds, hostname,
+                      hostnameOverride, subdomain, setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst, and a
+                      restartPolicy other than Always. Required. Mutable: triggers a rolling update. If only your images change, only
+                      those containers restart.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 required:
@@ -3122,6 +3193,27 @@ spec:
                 required:
                 - since
                 type: object
+              release:
+                description: Set while a change of the app in sidecar mode is rolling out.
+                properties:
+                  canary:
+                    description: The updated pod that is not Ready yet. Until it is, other pods are recreated from the last template that worked.
+                    properties:
+                      member:
+                        description: ID of the pod's member.
+                        format: int64
+                        maximum: 9007199254740991
+                        minimum: 0
+                        type: integer
+                      revision:
+                        description: Hash of the spec that the pod runs. Another spec begins another release.
+                        maxLength: 64
+                        type: string
+                    required:
+                    - member
+                    - revision
+                    type: object
+                type: object
               replacements:
                 description: Start times of recent replacements, oldest first. Used to enforce `replacement.maxPerHour`.
                 items:
@@ -3438,6 +3530,10 @@ spec:
               summary:
                 description: Values for the columns of `kubectl get`.
                 properties:
+                  app:
+                    description: In sidecar mode, pods whose app is Ready out of the desired pods, such as `9/10`.
+                    maxLength: 24
+                    type: string
                   degraded:
                     description: Reason of the Degraded condition, while that is `True`.
                     maxLength: 64

@@ -97,6 +97,12 @@ spec:
                       as usual.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  startApp:
+                    description: |-
+                      Whether the new cluster runs the app in `spec.template`. Otherwise it is created without `template`, `members`
+                      and `strategy`, so that no worker runs the restored tasks again by accident. A standby keeps them, and starts the
+                      app once it is promoted. Defaults to false. Immutable.
+                    type: boolean
                 required:
                 - name
                 type: object

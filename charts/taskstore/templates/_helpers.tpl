@@ -95,7 +95,7 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [taskstore.dev]
   resources: [taskstorenamespaces]
   verbs: [patch]
-# Restores create clusters, and then give up the ownership of their fields.
+# Restores create clusters, and then give up the ownership of their fields. A finalizer stops a cluster's app pods.
 # Schedules create backups, and retention deletes them.
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters]

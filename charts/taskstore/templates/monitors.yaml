@@ -36,7 +36,7 @@ spec:
     {{- end }}
   selector:
     matchLabels:
-      app.kubernetes.io/name: taskstore
+      app.kubernetes.io/managed-by: taskstore-operator
       app.kubernetes.io/component: member
   # The members' metrics do not contain the name of their cluster.
   podTargetLabels: [taskstore.dev/cluster]

@@ -14,7 +14,7 @@ spec:
     - type: metrics-api
       metadata:
         url: https://mailer.shop.svc:7400/v1/namespaces/default/queues/mail/stats
-        valueLocation: available
+        valueLocation: startable
         targetValue: "20"
         authMode: bearer,tls
       authenticationRef: {name: mailer}

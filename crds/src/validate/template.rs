@@ -12,13 +12,14 @@ use super::Violation;
 use crate::cluster::TaskStoreCluster;
 use crate::names::{
     BACKUP_FOLDER_VOLUME, BACKUP_KEYS_VOLUME, BACKUP_VOLUME, CA_VOLUME, CLIENT_PORT,
-    CLIENTS_CA_VOLUME, DATA_VOLUME, HEALTH_PORT, MEMBER_CONTAINER, TLS_VOLUME, TOKENS_VOLUME,
-    label,
+    CLIENTS_CA_VOLUME, DATA_VOLUME, HEALTH_PORT, MEMBER_CONTAINER, SIZE_VOLUME, TLS_VOLUME,
+    TOKENS_VOLUME, label,
 };
 use crate::template::PodSpecError;
 
 const OWN_PORTS: RangeInclusive<i32> = CLIENT_PORT as i32..=HEALTH_PORT as i32;
-const OWN_VOLUMES: [&str; 8] = [
+const OWN_VOLUMES: [&str; 9] = [
+    SIZE_VOLUME,
     TOKENS_VOLUME,
     DATA_VOLUME,
     TLS_VOLUME,
@@ -30,6 +31,8 @@ const OWN_VOLUMES: [&str; 8] = [
 ];
 const OWN_PREFIX: &str = "taskstore.dev/";
 const OWN_LABELS: [&str; 3] = [label::APP_NAME, label::APP_COMPONENT, label::MANAGED_BY];
+/// Most charts set these. The template's name replaces ours, and the pods stay managed by the operator.
+const TEMPLATE_LABELS: [&str; 2] = [label::APP_NAME, label::MANAGED_BY];
 
 pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let (pods, service) = (&cluster.spec.pod_metadata, &cluster.spec.service);
@@ -43,11 +46,18 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
         return found;
     };
     let theirs = &template.metadata;
+    let mut labels = theirs.labels.clone();
+    labels.retain(|key, _| !TEMPLATE_LABELS.contains(&key.as_str()));
     found.extend(metadata(
         "spec.template.metadata",
-        &theirs.labels,
+        &labels,
         &theirs.annotations,
     ));
+    for name in cluster.spec.rolling_update().malformed() {
+        let field = format!("spec.strategy.rollingUpdate.{name}");
+        let message = format!("{field} must be a number of pods, or a percentage such as 25%");
+        found.push(Violation::new(field, message));
+    }
     let pod = match template.pod_spec() {
         Ok(pod) => pod,
         Err(PodSpecError { path, why }) => {
@@ -144,6 +154,11 @@ fn pod_fields(pod: &PodSpec) -> Vec<Violation> {
             "is not allowed: it is part of the member's DNS name",
         ),
         (
+            pod.hostname_override.is_some(),
+            "hostnameOverride",
+            "is not allowed: it is part of the member's DNS name",
+        ),
+        (
             pod.subdomain.is_some(),
             "subdomain",
             "is not allowed: it is part of the member's DNS name",
@@ -223,6 +238,15 @@ fn container_violations(path: &str, container: &Container) -> Vec<Violation> {
     if policy.is_some_and(|policy| policy != "Always") {
         let text = "must be Always: a pod whose containers have exited takes its member down";
         found.push(violation(format!("{path}.restartPolicy"), text));
+    }
+    for (index, rule) in container.restart_policy_rules.iter().flatten().enumerate() {
+        if rule.action == "RestartAllContainers" {
+            let text = "must not be RestartAllContainers: it would restart the member";
+            found.push(violation(
+                format!("{path}.restartPolicyRules[{index}].action"),
+                text,
+            ));
+        }
     }
     for (index, port) in container.ports.iter().flatten().enumerate() {
         if OWN_PORTS.contains(&port.container_port) {

@@ -27,6 +27,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "app-pods-scaled" => lifecycle::app_pods::scaled;
         Product LocalCluster "app-pods-authorized" => lifecycle::app_pods::authorized;
         Product LocalCluster "app-pods-all-unready" => lifecycle::app_pods::all_unready;
+        Product LocalCluster "app-stops-before-its-store" => lifecycle::releases::stopped;
         Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;
         Product AnyCluster "namespace-validation" => namespaces::validation::schema;
@@ -122,6 +123,7 @@ pub fn all() -> Vec<TestCase> {
         Harness LocalNodes "harness-partition" => harness::partition;
         Harness LocalNodes "harness-up-twice" => harness::up_twice;
         Product LocalNodes "members-spread-without-zones" => lifecycle::zones::spread_without_zones;
+        Product LocalNodes "app-released-under-pressure" => lifecycle::releases::under_pressure;
         Product LocalNodes "kubectl-taskstore" => operator::plugin::commands;
         Product LocalNodes "leader-killed-without-dns" => failover::pods::leader_killed_without_dns;
         Product LocalNodes "large-store" => failover::large_store::heals_and_grows;

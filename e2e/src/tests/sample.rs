@@ -17,7 +17,8 @@ const CORE_TESTS: [&str; 8] = [
     "delete-and-create",
 ];
 /// These wait for minutes, on timers of the product or the kubelet. No sample has them.
-const SLOW_TESTS: [&str; 9] = [
+const SLOW_TESTS: [&str; 10] = [
+    "app-released-under-pressure",
     "divergence-reported",
     "autoscaling-by-expansion",
     "large-store",

@@ -14,6 +14,7 @@ pub mod apply_monitor;
 pub mod args;
 mod background;
 pub mod disk;
+mod fatal;
 pub mod inspect;
 pub mod ports;
 mod receipt;
@@ -21,6 +22,7 @@ pub mod restore_volume;
 pub mod rewrite;
 mod source_usage;
 pub mod standby;
+mod step_down;
 mod termination_log;
 
 use std::collections::BTreeMap;
@@ -41,12 +43,12 @@ use self::background::{
     oidc_keys, reload, removal, stalled_leader,
 };
 use self::disk::Opened;
+use self::fatal::fatal;
 use self::ports::Ports;
 use member::config::Config;
 use member::replication::{Replication, SILENT_FOR};
 use member::running::Running;
 use member::{Member, Phase, level, takeover};
-use raft::consensus::Role;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
@@ -298,7 +300,7 @@ async fn run_lifecycle(
     if member.health.phase() != Phase::Removed {
         service.gate().stop();
         member.health.enter(Phase::Stopping);
-        step_down(member, &running, shutdown).await;
+        step_down::run(&member.config, &running, &shutdown.immediate).await;
     }
     service.gate().close();
     closed.cancel();
@@ -335,13 +337,6 @@ fn offline_mode(member: &Arc<Member>) -> Option<LocalBoxFuture<'_, anyhow::Resul
         return Some(restore_volume::run(member, request).boxed_local());
     }
     config.inspect.then(|| inspect::run(member).boxed_local())
-}
-
-/// Once Raft runs, every disk failure exits the process (I6), because the disk may no longer hold what this member
-/// acknowledged.
-fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
-    tracing::error!(%reason, "{context}; exiting");
-    host::exit(74);
 }
 
 /// Marks the member ready once it has applied everything that was committed when it started, and the store is prepared.
@@ -388,44 +383,6 @@ async fn catch_up(
         }
         member.health.set_caught_up(true);
         member.health.enter(Phase::Serving);
-    }
-}
-
-/// Transfers leadership, then serves as a follower until the shutdown delay ends.
-async fn step_down(member: &Member, running: &Running, shutdown: &Shutdown) {
-    let delay = Duration::from_millis(member.config.shutdown_delay_ms);
-    let closes_at = Instant::now() + delay;
-    running.consensus.liveness().set_eligible(false);
-    let mut role = running.consensus.watch_role();
-    loop {
-        transfer_leadership(running).await;
-        // The transfer failed, so nobody is serving clients. Restart as soon as possible.
-        if running.leads() {
-            break;
-        }
-        tokio::select! {
-            () = tokio::time::sleep_until(closes_at) => break,
-            () = shutdown.immediate.cancelled() => break,
-            reason = running.consensus.ended() => fatal("Raft stopped", reason),
-            // A peer that does not know about the shutdown yet may transfer leadership back.
-            Ok(_) = role.wait_for(|role| matches!(role, Role::Leads { .. })) => {}
-        }
-    }
-}
-
-/// A transfer spares clients the wait for an election.
-async fn transfer_leadership(running: &Running) {
-    if !running.leads() {
-        return;
-    }
-    let started_at = Instant::now();
-    let transferred = running
-        .transfer_leadership(None, fence::TRANSFER_TIMEOUT)
-        .await;
-    let elapsed_ms = started_at.elapsed().as_millis() as u64;
-    match transferred {
-        Ok(MemberId(successor)) => tracing::info!(successor, elapsed_ms, "transferred leadership"),
-        Err(error) => tracing::warn!(%error, elapsed_ms, "leadership transfer failed"),
     }
 }
 

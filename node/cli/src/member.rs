@@ -51,7 +51,7 @@ pub fn serve(config: Config, log: EnvFilter) -> anyhow::Result<ExitCode> {
     log_to_stderr(log);
     raise_open_files();
     disable_huge_pages();
-    let delay = Duration::from_millis(config.shutdown_delay_ms);
+    let delay = Duration::from_millis(config.shutdown_delay_ms + config.quorum_wait_ms);
     block_on(async {
         let shutdown = Shutdown::default();
         let mut terminate = signal(SignalKind::terminate())?;

@@ -586,6 +586,10 @@ type QueueStats struct {
 
 	// Total payload size of the unfinished tasks, which the queue's `max_bytes` limits.
 	UnfinishedBytes uint64
+
+	// Available tasks that more workers could start now. It excludes those that a pause, a concurrency
+	// limit, a rate limit or the order of their group holds back. Scale workers by this count.
+	Startable uint64
 }
 
 func readQueueStats(w *v1.QueueStatsResponse) (m QueueStats) {
@@ -608,6 +612,7 @@ func readQueueStats(w *v1.QueueStatsResponse) (m QueueStats) {
 	m.Cancelled = w.Cancelled
 	m.Pending = w.Pending
 	m.UnfinishedBytes = w.UnfinishedBytes
+	m.Startable = w.Startable
 	return m
 }
 

@@ -89,6 +89,8 @@ pub struct Config {
     pub log_budget_bytes: u64,
     /// Overrides the cgroup's memory limit. 0 means no limit.
     pub memory_limit_bytes: Option<u64>,
+    /// A file with the size of the volume in bytes, for a volume that shares a larger file system. It may change.
+    pub volume_size_file: Option<PathBuf>,
     /// The highest level that the store raises itself to.
     pub feature_level: Option<Level>,
     /// Contains one subdirectory for each set of credentials that a backup may name.
@@ -117,6 +119,8 @@ pub struct Config {
     pub former_takeover: Option<Target>,
     /// How long the member keeps serving clients after SIGTERM.
     pub shutdown_delay_ms: u64,
+    /// How much longer it keeps serving while members that are not stopping need its vote.
+    pub quorum_wait_ms: u64,
     /// The file that names the entry being replayed, if it exists.
     pub termination_log: Option<PathBuf>,
 }
@@ -143,6 +147,7 @@ impl Config {
             raft: Timings::default(),
             log_budget_bytes: 1 << 30,
             memory_limit_bytes: None,
+            volume_size_file: None,
             feature_level: None,
             backup_credentials_dir: None,
             inspect: false,
@@ -156,6 +161,7 @@ impl Config {
             standalone_takeover: None,
             former_takeover: None,
             shutdown_delay_ms: 0,
+            quorum_wait_ms: 0,
             termination_log: None,
         }
     }

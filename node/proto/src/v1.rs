@@ -3564,6 +3564,10 @@ pub struct QueueStatsResponse {
     /// Total payload size of the unfinished tasks, which the queue's `max_bytes` limits.
     #[prost(uint64, tag = "16")]
     pub unfinished_bytes: u64,
+    /// Available tasks that more workers could start now. It excludes those that a pause, a concurrency limit, a rate
+    /// limit or the order of their group holds back. Scale workers by this count.
+    #[prost(uint64, tag = "17")]
+    pub startable: u64,
 }
 impl ::prost::Name for QueueStatsResponse {
     const NAME: &'static str = "QueueStatsResponse";

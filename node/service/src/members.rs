@@ -30,7 +30,12 @@ pub struct Members {
 
 impl Members {
     /// Returns all members to a client, and only this member to a peer.
-    pub async fn list(&self, origin: Origin, deadline: Instant) -> Vec<MemberView> {
+    pub async fn list(
+        &self,
+        origin: Origin,
+        is_stopping: bool,
+        deadline: Instant,
+    ) -> Vec<MemberView> {
         let metrics = self.consensus.metrics();
         let membership = raft::view::effective(&metrics);
         let until = deadline.min(Instant::now() + STATUS_TIMEOUT);
@@ -41,7 +46,7 @@ impl Members {
         let queried = members.filter(|(id, _)| origin == Origin::Client || *id == metrics.id);
         let views = queried.map(async |(id, name)| MemberView {
             status: match id == metrics.id {
-                true => Some(self.own_status()),
+                true => Some(self.own_status(is_stopping)),
                 false => self.query_status(id, until).await,
             },
             is_voter: membership.voters.contains(&id.0),
@@ -51,12 +56,12 @@ impl Members {
         join_all(views).await
     }
 
-    fn own_status(&self) -> MemberStatus {
+    fn own_status(&self, is_stopping: bool) -> MemberStatus {
         let own_report = self.own_report.borrow().clone();
         let applied = self.state.progress().borrow().applied;
         MemberStatus {
             leads: self.consensus.role().is_leader(),
-            ready: own_report.ready,
+            ready: own_report.ready && !is_stopping,
             disk_high_water: own_report.disk_high_water,
             version: own_report.version,
             applied_index: applied.map_or(0, |applied| applied.index),

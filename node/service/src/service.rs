@@ -27,7 +27,7 @@ use crate::pool::Pool;
 use crate::proposer::Proposer;
 use crate::reader::Reader;
 use crate::recent_stats::{self, RecentStats};
-use crate::request::{Error, Origin, Request, Response, UnavailableCause};
+use crate::request::{Error, MemberView, Origin, Request, Response, UnavailableCause};
 use crate::resources::{Capacity, Resources};
 use crate::router::Router;
 use crate::searcher::Searcher;
@@ -159,6 +159,12 @@ impl Service {
                 backup_ms: AtomicU64::new(0),
             },
         }
+    }
+
+    pub async fn list_members(&self, origin: Origin, deadline: Instant) -> Vec<MemberView> {
+        self.members
+            .list(origin, self.gate.is_stopping(), deadline)
+            .await
     }
 
     pub fn gate(&self) -> &Gate {
@@ -299,7 +305,7 @@ impl Service {
         match (request, origin) {
             (Request::ListMembers, _) => {
                 Box::pin(
-                    async move { Ok(Response::Members(self.members.list(origin, deadline).await)) },
+                    async move { Ok(Response::Members(self.list_members(origin, deadline).await)) },
                 )
             }
             (Request::GetTime, _) => {

@@ -57,5 +57,6 @@ mod task_command;
 mod tasks;
 mod traces;
 mod upgrade;
+mod volume_size;
 mod workflow_operations;
 mod workflows;

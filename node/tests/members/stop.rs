@@ -80,6 +80,30 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 }
 
+/// As when the pods of an app are deleted, and one of them still has a task to settle.
+#[tokio::test(flavor = "multi_thread")]
+async fn stopping_members_keep_the_quorum_for_one_that_is_not_stopping() {
+    let mut cluster = Cluster::serving(3).await;
+    for index in [0, 1] {
+        cluster.kill(index);
+        cluster.start_with(index, &["--quorum-wait-ms=600000".into()]);
+        cluster.until_ready(index).await;
+    }
+    cluster.make_leader(1).await;
+    cluster.terminate(0);
+    assert_eq!(cluster.exit(0, TIMEOUT).await.code(), Some(0));
+
+    cluster.terminate(1);
+    cluster
+        .until_logged(1, "other members need this one for a quorum")
+        .await;
+    cluster.client(&[2]).create(create("late")).await.unwrap();
+    cluster.terminate(2);
+    for index in [2, 1] {
+        assert_eq!(cluster.exit(index, TIMEOUT).await.code(), Some(0));
+    }
+}
+
 /// The removed member learns neither of its removal nor of a later leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {

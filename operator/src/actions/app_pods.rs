@@ -1,4 +1,4 @@
-//! Actions on the Deployment of the app pods.
+//! Actions on the Deployment of the app pods, and on the history of their template.
 
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
@@ -12,7 +12,8 @@ described_enum! {
         Create => ActionInfo::new("CreateAppPods", "create the Deployment of the app pods",
             "creating an existing object has no effect");
 
-        /// The autoscaler and the Deployment have their own Events.
+        /// Also sets the limits of a rolling update, which depend on the size. The autoscaler and the Deployment have
+        /// their own Events.
         Scale { count: i32, version: String } =>
             ActionInfo::new("ScaleAppPods", format!("scale to {count} app pods"), CONDITIONAL).log_only();
 
@@ -23,7 +24,15 @@ described_enum! {
         Adopt { version: String } =>
             ActionInfo::new("AdoptAppPods", "own the Deployment of the app pods", CONDITIONAL).log_only();
 
+        /// The Deployment stays until its pods have terminated.
         Delete { uid: String } => ActionInfo::new("DeleteAppPods", "delete the app pods",
             "app pods hold no data; deleted by UID");
+
+        /// Ends that deletion, although some pod has not confirmed its end.
+        Abandon { uid: String } => ActionInfo::new("AbandonAppPods", "stop waiting for the app pods to terminate",
+            "their grace period has passed; deleted by UID");
+
+        KeepTemplate => ActionInfo::new("KeepTemplate", "record the template as working",
+            "the app is Ready in every pod that has it").log_only();
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::MemberId;
+use crds::{MemberId, quantity};
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
@@ -135,6 +135,10 @@ described_enum! {
         MarkResized(pod: VersionedRef, memory: Memory) => ActionInfo::new("MarkResized",
             format!("mark pod of {} resized", names.of(pod.member)),
             "its container has the new memory, and the change is rejected if the pod has changed").optional().log_only();
+
+        SetVolumeSize(pod: VersionedRef, bytes: u64) => ActionInfo::new("SetVolumeSize",
+            format!("tell {} the size of its volume, {}", names.of(pod.member), quantity::of_bytes(*bytes).0),
+            "the member keeps running, and the change is rejected if the pod has changed").optional().log_only();
 
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
         Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",

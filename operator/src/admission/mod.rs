@@ -1,12 +1,12 @@
 //! Decides which spec to reconcile. A new spec must pass validation and a server-side dry run of its pod. While it is
 //! rejected, the last accepted spec stays in effect.
 
-pub mod accepted;
 pub mod dry_run;
 
 use crds::validate::blocking_violations;
 use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
 
+use crate::apply::accepted;
 use crate::context::Context;
 use crate::error::Result;
 use crate::world::key;
@@ -22,7 +22,7 @@ pub async fn admit(
     if rejected.is_empty() && !dry_run::is_due(cluster, verified) {
         return Ok((Some(cluster.spec.clone()), rejected));
     }
-    let kept = accepted::find(&ctx.client, cluster).await?;
+    let kept = accepted::spec(&ctx.client, cluster).await?;
     if rejected.is_empty() {
         let image = &ctx.default_image;
         rejected.extend(dry_run::check(&ctx.client, cluster, kept.as_ref(), image).await?);

@@ -2,24 +2,28 @@
 
 use crds::names;
 use k8s_openapi::api::apps::v1::Deployment;
+use kube::api::DeleteParams;
 use serde_json::json;
 
+use super::accepted;
 use super::scope::Scope;
 use super::writes::{create, patch, replace};
 use crate::actions::AppPodsAction;
 use crate::error::{Error, Result};
-use crate::resources::{self, app_pods};
+use crate::resources::{self, app_pods, release};
 
 pub async fn act(scope: &Scope<'_>, action: &AppPodsAction) -> Result {
     let (cluster, name) = (scope.cluster, &names::app_deployment(scope.name()));
     match action {
         AppPodsAction::Create => {
             let context = "create Deployment";
-            let wanted = app_pods::build(cluster, 1, false).ok_or(Error::Stale { context })?;
+            let released = release::for_new_pod(cluster, scope.observed, None);
+            let wanted = app_pods::build(&released, 1, false).ok_or(Error::Stale { context })?;
             create(scope, context, &wanted).await
         }
         AppPodsAction::Scale { count, version } => {
-            let change = json!({"spec": {"replicas": count}});
+            let change =
+                json!({"spec": {"replicas": count, "strategy": app_pods::strategy(cluster)}});
             patch::<Deployment>(scope, "scale Deployment", name, version, change).await
         }
         AppPodsAction::Update {
@@ -47,11 +51,18 @@ pub async fn act(scope: &Scope<'_>, action: &AppPodsAction) -> Result {
             patch::<Deployment>(scope, "set owner reference", name, version, change).await
         }
         AppPodsAction::Delete { uid } => {
-            let context = "delete Deployment";
+            let how = DeleteParams::foreground();
             scope
                 .namespace
-                .delete::<Deployment>(context, name, uid, None)
+                .delete_with::<Deployment>("delete Deployment", name, uid, None, how)
                 .await
         }
+        AppPodsAction::Abandon { uid } => {
+            scope
+                .namespace
+                .delete::<Deployment>("delete Deployment", name, uid, None)
+                .await
+        }
+        AppPodsAction::KeepTemplate => accepted::keep_template(scope).await,
     }
 }

@@ -8,6 +8,7 @@
 //! Patches are merge patches with a `resourceVersion`. That works like a JSON patch with a test, without another
 //! dependency.
 
+pub mod accepted;
 mod access;
 mod app_pods;
 mod backups;

@@ -1,5 +1,6 @@
 //! Creates, changes and deletes the members' pods.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crds::names::{self, annotation, label};
@@ -14,7 +15,7 @@ use super::writes::{create_for_member, patch};
 use crate::actions::PodAction;
 use crate::clock;
 use crate::error::{Error, Result, is_rejection, kubernetes, outdated, reason};
-use crate::resources::{placement::Placement, pod, sidecar};
+use crate::resources::{placement::Placement, pod, release, sidecar};
 use crate::world::sizes::{self, Memory, Resource};
 use crate::world::{Rejected, StartMode, VersionedRef};
 
@@ -42,8 +43,13 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 placement: Placement::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::member_image(scope.cluster, scope.observed, *member, *start);
-            let sized =
-                sizes::for_member(scope.cluster, *member, scope.observed.volume_of(*member));
+            let released = match start {
+                StartMode::Serve => {
+                    release::for_new_pod(scope.cluster, scope.observed, Some(*member))
+                }
+                _ => Cow::Borrowed(scope.cluster),
+            };
+            let sized = sizes::for_member(&released, *member, scope.observed.volume_of(*member));
             let pod = pod::build(&sized, &identity, image, *start, *is_voter);
             create_for_member(scope, context, &pod, (*member, Resource::Memory)).await
         }
@@ -52,6 +58,10 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             let annotations = pod::hash_annotations(&memory.applied_to(scope.cluster));
             let change = json!({ "metadata": { "annotations": annotations } });
             patch::<Pod>(scope, "mark pod resized", &name(pod), &pod.version, change).await
+        }
+        PodAction::SetVolumeSize(pod, bytes) => {
+            let change = json!({ "metadata": { "annotations": { annotation::VOLUME_SIZE: bytes.to_string() } } });
+            patch::<Pod>(scope, "set volume size", &name(pod), &pod.version, change).await
         }
         PodAction::MarkVoter(pod) => {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
@@ -10,7 +11,7 @@ use jiff::Timestamp;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use operator::clients::api_server;
-use operator::plugin::{Session, connect, plan, report, restart, status, switchover};
+use operator::plugin::{Session, connect, plan, report, restart, rollout, status, switchover};
 
 #[derive(Parser)]
 #[command(
@@ -83,6 +84,9 @@ enum Command {
     ///
     /// Sets `spec.restartedAt` and returns immediately. Needs `get` and `patch` on the cluster.
     Restart { cluster: String },
+    /// Wait for a change of the spec to roll out, or undo a release of the app.
+    #[command(subcommand)]
+    Rollout(Rollout),
     /// Write a support bundle: the cluster's objects, events and logs, without secrets.
     ///
     /// Secrets, ConfigMaps and the logs of your own containers are left out. Environment variable values, your
@@ -97,6 +101,27 @@ enum Command {
         #[arg(long, default_value = "taskstore-system")]
         operator_namespace: String,
     },
+}
+
+#[derive(Subcommand)]
+enum Rollout {
+    /// Wait until all pods run the current spec and are Ready. Fails if the rollout stalls.
+    ///
+    /// Needs `get`, `list` and `watch` on the cluster.
+    Status {
+        cluster: String,
+        /// How long to wait, such as `5m`. Default: no limit.
+        #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+        timeout: Option<Duration>,
+    },
+    /// Set `spec.template` to the last other template that worked.
+    ///
+    /// Needs `get` and `patch` on the cluster, and `get` on the Secret CLUSTER-accepted-spec.
+    Undo { cluster: String },
+}
+
+fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
+    Ok(text.parse::<jiff::SignedDuration>()?.try_into()?)
 }
 
 #[tokio::main]
@@ -129,6 +154,10 @@ async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             switchover::run(&open(cluster).await?, to.as_deref()).await
         }
         Command::Restart { cluster } => restart::run(&open(cluster).await?, Timestamp::now()).await,
+        Command::Rollout(Rollout::Status { cluster, timeout }) => {
+            rollout::status(&open(cluster).await?, *timeout).await
+        }
+        Command::Rollout(Rollout::Undo { cluster }) => rollout::undo(&open(cluster).await?).await,
         Command::Report {
             cluster,
             output,

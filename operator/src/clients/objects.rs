@@ -2,10 +2,13 @@
 
 use crds::names::{self, label};
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams, Preconditions};
+use kube::api::{
+    DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions,
+};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::error::{Error, Result, kubernetes, outdated};
 
@@ -88,7 +91,19 @@ impl<'a> Namespace<'a> {
         uid: &str,
         version: Option<&str>,
     ) -> Result {
-        let how = DeleteParams::background().preconditions(Preconditions {
+        self.delete_with::<K>(context, name, uid, version, DeleteParams::background())
+            .await
+    }
+
+    pub async fn delete_with<K: Namespaced>(
+        self,
+        context: &'static str,
+        name: &str,
+        uid: &str,
+        version: Option<&str>,
+        how: DeleteParams,
+    ) -> Result {
+        let how = how.preconditions(Preconditions {
             uid: Some(uid.to_owned()),
             resource_version: version.map(str::to_owned),
         });
@@ -96,6 +111,33 @@ impl<'a> Namespace<'a> {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
             deleted => deleted.map(drop).map_err(kubernetes(context)),
         }
+    }
+
+    /// Adds or removes a finalizer, and updates `object`. Fails if the object has changed.
+    pub async fn set_finalizer<K: Namespaced>(
+        self,
+        object: &mut K,
+        name: &str,
+        is_wanted: bool,
+    ) -> Result {
+        if object.finalizers().iter().any(|it| it == name) == is_wanted {
+            return Ok(());
+        }
+        let others = object.finalizers().iter().filter(|it| *it != name);
+        let all = Vec::from_iter(others.map(String::as_str).chain(is_wanted.then_some(name)));
+        let change =
+            json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": all}});
+        let (api, how) = (self.api::<K>(), PatchParams::default());
+        let patched = api
+            .patch(&object.name_any(), &how, &Patch::Merge(change))
+            .await;
+        let patched = patched.map_err(outdated("update finalizers"))?;
+        object.meta_mut().resource_version = patched.resource_version();
+        object
+            .meta_mut()
+            .finalizers
+            .clone_from(&patched.meta().finalizers);
+        Ok(())
     }
 
     /// Returns an error unless this version of the object is still the newest.

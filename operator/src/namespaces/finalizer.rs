@@ -2,12 +2,10 @@
 
 use crds::TaskStoreNamespace;
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
-use serde_json::json;
 
 use super::inventory::has_active_schedules;
 use crate::clients::objects::Namespace;
-use crate::error::{Result, outdated};
+use crate::error::Result;
 
 const NAME: &str = "taskstore.dev/pause-schedules";
 
@@ -25,20 +23,10 @@ pub async fn set(
     resource: &mut TaskStoreNamespace,
     is_wanted: bool,
 ) -> Result {
-    if is_set(resource) == is_wanted {
-        return Ok(());
-    }
-    let others = resource.finalizers().iter().filter(|it| *it != NAME);
-    let all = Vec::from_iter(others.map(String::as_str).chain(is_wanted.then_some(NAME)));
-    let metadata = json!({"resourceVersion": resource.resource_version(), "finalizers": all});
-    let api = Namespace::of(client, resource).api::<TaskStoreNamespace>();
-    let (name, change) = (
-        resource.name_any(),
-        Patch::Merge(json!({"metadata": metadata})),
-    );
-    let patched = api.patch(&name, &PatchParams::default(), &change).await;
-    let patched = patched.map_err(outdated("update TaskStoreNamespace finalizers"))?;
-    resource.metadata.resource_version = patched.metadata.resource_version;
-    resource.metadata.finalizers = patched.metadata.finalizers;
-    Ok(())
+    let namespace = resource.namespace().unwrap_or_default();
+    let namespace = Namespace {
+        client,
+        name: &namespace,
+    };
+    namespace.set_finalizer(resource, NAME, is_wanted).await
 }

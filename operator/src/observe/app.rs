@@ -102,13 +102,13 @@ pub fn app(
 fn problem(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
     match container {
         None => Some("has not started".into()),
-        Some(_) if is_replaced => Some("still runs the previous image".into()),
-        Some(known) if known.ready => None,
-        // Omit the kubelet's message: it contains the back-off time and would keep changing the status.
-        Some(known) => Some(match waits_for(known) {
-            Some((reason, _)) => format!("is not Ready: {reason}"),
-            None => "is not Ready".into(),
-        }),
+        // The kubelet reports the old container's id until a new one has started.
+        Some(known) => match waits_for(known) {
+            // Omit the kubelet's message: it contains the back-off time and would keep changing the status.
+            Some((reason, _)) => Some(format!("is not Ready: {reason}")),
+            None if is_replaced => Some("still runs the previous image".into()),
+            None => (!known.ready).then(|| "is not Ready".into()),
+        },
     }
 }
 
@@ -194,6 +194,13 @@ mod tests {
             assert_eq!(app.images["app"], "app:1");
             assert_eq!(app.containers["app"], "a");
         }
+    }
+
+    #[test]
+    fn a_new_image_that_cannot_be_pulled_is_reported_as_such() {
+        let app = container("app", false, "old", waiting("ErrImagePull"));
+        let pod = seen("Running", running("taskstore", "m"), app, unready());
+        assert_eq!(pod.app_problem().unwrap(), "app is not Ready: ErrImagePull");
     }
 
     #[test]

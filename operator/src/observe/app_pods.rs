@@ -3,8 +3,10 @@
 use crds::TaskStoreCluster;
 use crds::names::{self, annotation, label};
 use crds::status::AppPodCounts;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1 as apps;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{PodSpec, Service};
+use kube::ResourceExt;
 
 use super::cache::Cache;
 use super::kinds::Packed;
@@ -14,7 +16,7 @@ use crate::resources::{annotation_of, app_pods, label_of, sidecar};
 use crate::world::{AppPods, Deployment, PublishedBy, cluster_name, key, uid};
 
 /// Never fails, because a store must heal whatever happens to its Deployment.
-pub(super) async fn observe(
+pub async fn observe(
     namespace: Namespace<'_>,
     cache: &Cache<Packed<apps::Deployment>>,
     cluster: &TaskStoreCluster,
@@ -33,7 +35,7 @@ pub(super) async fn observe(
 }
 
 pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
-    let (meta, spec) = (&found.metadata, found.spec.clone().unwrap_or_default());
+    let (meta, spec) = (&found.metadata, found.spec.clone());
     if label_of(meta, label::MANAGED_BY) != Some(label::MANAGED_BY_VALUE)
         || spec.selector.match_labels != Some(app_pods::selector(cluster))
     {
@@ -45,10 +47,10 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
             .conditions
             .iter()
             .flatten()
-            .find(|it| it.type_ == kind)
+            .find(|it| it.type_.as_deref() == Some(kind))
     };
     let progress = condition("Progressing").and_then(|it| it.reason.as_deref());
-    let failure = condition("ReplicaFailure").filter(|it| it.status == "True");
+    let failure = condition("ReplicaFailure").filter(|it| it.status.as_deref() == Some("True"));
     // A Deployment that was restored from a backup starts at the first generation again.
     let written = annotation_of(meta, annotation::TEMPLATE_GENERATION);
     let written = written.and_then(|it| it.parse().ok()).min(meta.generation);
@@ -66,6 +68,8 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
         owner: owner(meta, uid(cluster)),
         lifecycle: lifecycle(meta),
         desired: spec.replicas.unwrap_or(1),
+        strategy: spec.strategy.clone(),
+        grace_ends: pod.and_then(|pod| grace_ends(found, pod)),
         pods,
         template_hash: of_template(annotation::TEMPLATE_HASH)
             .unwrap_or_default()
@@ -78,6 +82,20 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
         is_overdue: is_seen && progress == Some("ProgressDeadlineExceeded"),
         failure: failure.and_then(|it| it.message.clone()),
     }))
+}
+
+fn grace_ends(found: &apps::Deployment, pod: &PodSpec) -> Option<Timestamp> {
+    let waits_for_pods = found
+        .finalizers()
+        .iter()
+        .any(|it| it == "foregroundDeletion");
+    let deleted = found
+        .metadata
+        .deletion_timestamp
+        .as_ref()
+        .filter(|_| waits_for_pods)?;
+    let grace = SignedDuration::from_secs(sidecar::grace_seconds(pod));
+    deleted.0.checked_add(grace).ok()
 }
 
 pub fn unready_published_by(service: &Service) -> PublishedBy {

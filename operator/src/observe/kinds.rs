@@ -119,11 +119,11 @@ fn strip_status(status: &mut PodStatus) {
 
 impl ClusterObject for Deployment {
     fn strip(&mut self) {
-        let pod = self.spec.as_mut().and_then(|it| it.template.spec.as_mut());
-        if let Some(pod) = pod {
+        if let Some(pod) = &mut self.spec.template.spec {
             let volumes = pod.volumes.take().into_iter().flatten();
             *pod = PodSpec {
                 service_account_name: pod.service_account_name.take(),
+                termination_grace_period_seconds: pod.termination_grace_period_seconds,
                 volumes: Some(volumes.filter(|it| it.name == CA_VOLUME).collect()),
                 ..PodSpec::default()
             };

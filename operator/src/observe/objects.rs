@@ -192,6 +192,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         phase,
         ready: is_ready && !is_replaced && is_seen,
         lifecycle: lifecycle(meta),
+        grace_ends: meta.deletion_timestamp.as_ref().map(|time| time.0),
         owner: owner(meta, cluster_uid),
         start: start(arguments),
         stop_before: flag(arguments, "--stop-before=").and_then(|it| it.parse().ok()),
@@ -213,6 +214,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         backup_access: BackupAccess::of_pod(meta, spec),
         memory_limit,
         memory_request,
+        volume_bytes: annotation(meta, annotation::VOLUME_SIZE).and_then(|it| it.parse().ok()),
         hashed_memory: annotation(meta, annotation::MEMORY).and_then(Memory::parse),
         resize: resize::read(container, known, conditions),
     })
@@ -324,13 +326,13 @@ pub fn budget(
     if selector(budget) != selector(&wanted) {
         known.drift = Drift::Changed;
     }
-    let count = |pods: i32| usize::try_from(pods).unwrap_or(0);
+    let count = |pods: Option<i32>| usize::try_from(pods.unwrap_or(0)).unwrap_or(0);
     Budget {
         object: known,
         min_available,
         generation: meta.generation.unwrap_or(0),
         observed_generation: status.observed_generation.unwrap_or(0),
-        disruptions_allowed: status.disruptions_allowed,
+        disruptions_allowed: status.disruptions_allowed.unwrap_or(0),
         expected: count(status.expected_pods),
         healthy: count(status.current_healthy),
         disrupted: status.disrupted_pods.map_or(0, |pods| pods.len()),

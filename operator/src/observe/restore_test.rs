@@ -112,9 +112,21 @@ fn ended(
         }
         // Without a report, the container was killed.
         None => {
-            let reason = ended.and_then(|ended| ended.reason.as_deref());
-            let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
-            result.message = Some(format!("the pod was killed: {reason}"));
+            // The container of an evicted pod only says `Error`.
+            let of_container = ended.and_then(|ended| ended.reason.as_deref());
+            let reason = status
+                .reason
+                .as_deref()
+                .or(of_container)
+                .unwrap_or("no reason");
+            let mut message = format!("the pod was killed: {reason}");
+            message.extend(
+                status
+                    .message
+                    .iter()
+                    .map(|it| format!(": {:.512}", it.trim())),
+            );
+            result.message = Some(message);
         }
     }
     result
@@ -171,6 +183,28 @@ mod tests {
     fn end_of(reason: &str, message: Option<&str>) -> Drill {
         let pod = seen("Failed", &[(CONTAINER, &terminated(reason, message))]);
         pod.end.expect("it has ended")
+    }
+
+    #[test]
+    fn an_eviction_is_reported_with_the_pods_reason() {
+        let pod = json!({
+            "metadata": {
+                "uid": "u", "creationTimestamp": "2026-01-31T11:00:00Z", "annotations": {annotation::DRILL_OF: "about"},
+                "ownerReferences": [{"apiVersion": "", "kind": "", "name": "", "uid": "c-uid", "controller": true}],
+            },
+            "status": {
+                "phase": "Failed", "reason": "Evicted", "message": "It uses too much ephemeral storage. ",
+                "containerStatuses": [{"name": CONTAINER, "state": terminated("Error", None)}],
+            },
+        });
+        let end = read(&serde_json::from_value(pod).unwrap(), "c-uid")
+            .unwrap()
+            .end
+            .unwrap();
+        assert_eq!(
+            end.message.unwrap(),
+            "the pod was killed: Evicted: It uses too much ephemeral storage."
+        );
     }
 
     #[test]

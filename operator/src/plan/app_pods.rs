@@ -1,18 +1,22 @@
 //! Keeps the Deployment of the app pods in step with `spec.replicas` and `spec.template`.
 //!
 //! Scaling never waits for the store. New pods and new versions do, until every member runs the current spec. So a bad
-//! version stops at the first member, and no app pod takes the room of a member that is about to start.
+//! version stops at the first member, and no app pod takes the room of a member that is about to start. A member that
+//! is down does not hold up a new version.
 
 use crds::MemberId;
 use jiff::SignedDuration;
 
+use super::app_shutdown::{self, Shutdown};
 use super::draft::Draft;
 use super::maintenance::hibernation::is_hibernated;
 use super::pod_diff::outdated;
+use super::release::{absent_voters, updated_member};
 use super::reports::AppPodsState;
 use super::waiting::Waiting;
 use crate::actions::AppPodsAction;
 use crate::resources::app_pods;
+use crate::resources::release::canary;
 use crate::world::{
     AppPods, Deployment, Lifecycle, Owner, Pod, audiences, default_access, needed_audience,
 };
@@ -26,12 +30,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let is_hibernated = is_hibernated(draft.cluster, &draft.plan.progress)
         && !draft.plan.waiting.iter().any(is_blocked);
     let Some(count) = draft.cluster.spec.app_pods().filter(|_| !is_hibernated) else {
-        let is_ours =
-            |it: &&Deployment| it.lifecycle == Lifecycle::Present && it.owner != Owner::Other;
-        if let Some(Deployment { uid, .. }) = found.deployment().filter(is_ours) {
-            draft.act(AppPodsAction::Delete { uid: uid.clone() });
-        }
-        return;
+        return stop(draft);
     };
     let problem = match found {
         AppPods::Absent => return create(draft),
@@ -44,9 +43,17 @@ pub fn plan(draft: &mut Draft<'_>) {
     draft.wake_at(draft.now + RETRY_INTERVAL);
 }
 
+fn stop(draft: &mut Draft<'_>) {
+    let Shutdown { action, runs_until } = app_shutdown::plan(&draft.observed.app_pods, draft.now);
+    draft.plan.actions.extend(action.map(Into::into));
+    if let Some(at) = runs_until {
+        draft.wake_at(at);
+    }
+}
+
 fn create(draft: &mut Draft<'_>) {
     draft.plan.app_pods = Some(AppPodsState::AfterMembers);
-    if are_members_current(draft) {
+    if are_members_current(draft) || waits_only_for_canary(draft) {
         draft.act(AppPodsAction::Create);
         draft.plan.app_pods = Some(AppPodsState::Updating);
     }
@@ -55,14 +62,14 @@ fn create(draft: &mut Draft<'_>) {
 fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
     if found.lifecycle == Lifecycle::Deleting || found.owner == Owner::Other {
         draft.plan.app_pods = Some(AppPodsState::Terminating);
-        return;
+        return stop(draft);
     }
     let (version, audiences) = (found.version.clone(), audiences(draft.cluster));
     let restarted_at = draft.cluster.spec.restarted_at.as_ref().map(|it| it.0);
     let is_outdated = found.template_hash != app_pods::hash(draft.cluster)
         || restarted_at > found.restarted_at
         || needed_audience(draft.cluster).is_some_and(|it| found.audience != Some(it));
-    if is_outdated && are_members_current(draft) {
+    if is_outdated && may_update(draft) {
         // The default rules must grant the previous ServiceAccount until its last pod is gone.
         let changes_account = default_access::grants_app_containers(draft.cluster)
             && found.account != Some(default_access::service_account(draft.cluster));
@@ -74,7 +81,7 @@ fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
         draft.plan.app_pods = Some(AppPodsState::Updating);
         return;
     }
-    if found.desired != count {
+    if found.desired != count || found.strategy != Some(app_pods::strategy(draft.cluster)) {
         draft.act(AppPodsAction::Scale { count, version });
     } else if found.owner == Owner::Nobody {
         draft.act(AppPodsAction::Adopt { version });
@@ -89,6 +96,26 @@ fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
         } => Some(AppPodsState::Updating),
         _ => None,
     };
+}
+
+/// Whether the members have tried the spec as far as they can.
+fn may_update(draft: &mut Draft<'_>) -> bool {
+    let absent = absent_voters(draft);
+    let is_held_up =
+        !absent.is_empty() && updated_member(draft).is_none_or(|it| absent.contains(&it));
+    canary(draft.cluster).is_none() && (is_held_up || are_members_current(draft))
+}
+
+/// Whether a release has halted, and all other members run the last template that worked.
+fn waits_only_for_canary(draft: &Draft<'_>) -> bool {
+    let runs = |voter| draft.observed.pod_of(voter).is_some_and(Pod::is_up);
+    let others_run = |canary| {
+        draft
+            .voters()
+            .into_iter()
+            .all(|voter| voter == canary || runs(voter))
+    };
+    draft.serving().is_some() && canary(draft.cluster).is_some_and(others_run)
 }
 
 /// Whether the store serves with all its voters, and each of them runs the current spec.

@@ -5,6 +5,7 @@
 //! only when a leader with a quorum says so.
 
 pub mod app_pods;
+pub mod app_shutdown;
 mod autoscaling;
 pub mod backups;
 mod budget;
@@ -21,6 +22,7 @@ mod membership;
 mod pod_diff;
 mod queued;
 mod recover;
+mod release;
 mod remedy;
 mod replace;
 pub mod reports;
@@ -74,6 +76,7 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
     hung_disks::plan(&mut draft);
     // Last, because `reconcile` applies these actions apart from the others.
     app_pods::plan(&mut draft);
+    release::plan(&mut draft);
     draft.wake_when_overdue();
     draft.wake_when_timer_expires();
     draft.plan

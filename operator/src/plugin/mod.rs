@@ -7,18 +7,20 @@
 //!  switchover ──▶ admin ▶ TransferLeader on the leader
 //!  run, ui ─────▶ tunnel ──port-forward, TLS──▶ the client port of a member
 //!  restart ─────▶ spec.restartedAt
+//!  rollout ─────▶ status.release, or the last working template ▶ spec.template
 //!  report ──────▶ objects, events, logs, status and plan ▶ redact ▶ archive
 //! ```
 //!
 //! The members' admin port accepts only the operator, so `admin` issues an operator certificate in memory, using the
 //! key in the CA Secret. That needs permission to read the Secret, which gives full control over the members, and to
-//! port-forward. Only `switchover` and `restart` change the cluster.
+//! port-forward. Only `switchover`, `restart` and `rollout undo` change the cluster.
 
 pub mod admin;
 pub mod connect;
 pub mod plan;
 pub mod report;
 pub mod restart;
+pub mod rollout;
 pub mod snapshot;
 pub mod status;
 pub mod switchover;

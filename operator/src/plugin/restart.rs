@@ -40,7 +40,7 @@ fn render(session: &Session) -> String {
     }
     let (namespace, cluster) = (session.namespace(), session.name());
     format!(
-        "Rolling restart of {name} requested, leader last. To wait for it:\n  kubectl wait taskstorecluster/{cluster} \
-         --namespace {namespace} --for=condition=Progressing=False --timeout=10m\n"
+        "Rolling restart of {name} requested, leader last. To wait for it:\n  kubectl taskstore rollout status \
+         {cluster} --namespace {namespace}\n"
     )
 }

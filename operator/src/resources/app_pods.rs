@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
 use crds::names::{self, annotation, label};
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::apps::v1::{Deployment, DeploymentStrategy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
@@ -26,15 +26,18 @@ pub fn build(cluster: &TaskStoreCluster, generation: i64, adds_token: bool) -> O
             annotations: Some(own),
             ..metadata(cluster, names::app_deployment(name))
         },
-        spec: Some(manifest(json!({
+        spec: manifest(json!({
             "replicas": spec.app_pods()?,
             "selector": {"matchLabels": selector(cluster)},
-            // A bad version must not reduce the app's capacity.
-            "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0}},
+            "strategy": strategy(cluster),
             "template": {"metadata": pod_metadata(cluster), "spec": pod},
-        }))),
+        })),
         status: None,
     })
+}
+
+pub fn strategy(cluster: &TaskStoreCluster) -> DeploymentStrategy {
+    manifest(json!({"type": "RollingUpdate", "rollingUpdate": cluster.spec.update_limits()}))
 }
 
 pub fn selector(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
@@ -76,9 +79,9 @@ fn pod_metadata(cluster: &TaskStoreCluster) -> ObjectMeta {
         annotations: Some(annotations),
         ..ObjectMeta::default()
     };
-    let of_template = spec.template.iter().map(|it| &it.metadata);
-    for more in of_template.chain([&spec.pod_metadata]) {
-        add_metadata(&mut metadata, more);
+    if let Some(template) = &spec.template {
+        sidecar::add_template_metadata(&mut metadata, &template.metadata);
     }
+    add_metadata(&mut metadata, &spec.pod_metadata);
     metadata
 }

@@ -13,6 +13,7 @@ pub mod pod;
 pub mod pvc;
 pub mod quota;
 pub mod rejected_field;
+pub mod release;
 pub mod restore;
 pub mod restore_test;
 pub mod secret;
@@ -22,6 +23,7 @@ pub mod sidecar;
 pub mod spec_hash;
 pub mod spec_metadata;
 mod template;
+pub mod volume_size;
 
 use std::collections::BTreeMap;
 

@@ -22,6 +22,7 @@ use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
 use super::{
     add_metadata, client_access, manifest, member_labels, metadata, restore, sidecar, string_map,
+    volume_size,
 };
 use crate::world::sizes::Memory;
 use crate::world::{
@@ -76,6 +77,10 @@ pub fn build(
         labels.extend(access.labels());
     }
     let mut annotations = hash_annotations(cluster);
+    annotations.insert(
+        annotation::VOLUME_SIZE.into(),
+        volume_size::bytes(cluster).to_string(),
+    );
     if cluster.spec.image.as_deref() == Some(image) {
         annotations.insert(annotation::IMAGE.into(), image.to_owned());
     }
@@ -195,6 +200,7 @@ fn standalone(
     mount(&mut spec, from_pvc(DATA_VOLUME, identity.volume), DATA_DIR);
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
     client_access::add(cluster, &mut spec);
+    volume_size::add(&mut spec);
     if let Some(access) = access(cluster, identity, start) {
         access.mount(&mut spec);
     }

@@ -1,22 +1,25 @@
 //! Builds the pod of a restore test. It has the members' bucket access and resources, but belongs to no Service or PDB,
 //! contacts no member and keeps no data.
 
-use crds::TaskStoreCluster;
 use crds::destination::{Destination, Lineage};
 use crds::names::{self, annotation, label};
 use crds::time::RestoreUpto;
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use crds::{TaskStoreCluster, quantity};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::mounts::mount;
 use super::template::template;
 use super::{add_metadata, labels, manifest, metadata, restore, string_map};
-use crate::world::{BackupAccess, cluster_name};
+use crate::world::{BackupAccess, cluster_name, recorded};
 
 pub const CONTAINER: &str = "drill";
 const SCRATCH: &str = "scratch";
 const SCRATCH_DIR: &str = "/scratch";
+const SCRATCH_BYTES_MIN: u64 = 128 << 20;
+const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 /// The file whose content the kubelet shows as the termination message of a container.
 const REPORT: &str = "/dev/termination-log";
 /// A restore test that takes longer is killed and reported as interrupted.
@@ -62,6 +65,10 @@ fn standalone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -
         name: CONTAINER.into(),
         image: Some(image.to_owned()),
         args: Some(arguments.clone()),
+        resources: Some(with_scratch(
+            cluster,
+            member.resources.clone().unwrap_or_default(),
+        )),
         ports: None,
         startup_probe: None,
         liveness_probe: None,
@@ -80,11 +87,45 @@ fn standalone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -
     spec
 }
 
+/// An emptyDir counts against the pod's ephemeral storage, for which some clusters set a small default limit.
+fn with_scratch(
+    cluster: &TaskStoreCluster,
+    mut resources: ResourceRequirements,
+) -> ResourceRequirements {
+    let bytes = |amount: &Quantity| quantity::units(amount).unwrap_or(0);
+    let capacity = recorded(cluster).capacity.as_ref();
+    let data_bytes = capacity.map_or(0, |it| bytes(&it.storage.used) + bytes(&it.history));
+    let limit = &cluster.spec.storage.size;
+    // A restore holds the data twice.
+    let request = quantity::of_bytes((2 * data_bytes + SCRATCH_BYTES_MIN).min(bytes(limit)));
+    resources
+        .requests
+        .get_or_insert_default()
+        .insert(EPHEMERAL_STORAGE.into(), request);
+    resources
+        .limits
+        .get_or_insert_default()
+        .insert(EPHEMERAL_STORAGE.into(), limit.clone());
+    resources
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fixtures;
     use crate::resources::member_selector;
+
+    #[test]
+    fn the_pod_requests_scratch_space_for_the_stores_data() {
+        let mut cluster =
+            fixtures::cluster(json!({"resources": {"limits": {"ephemeral-storage": "100Mi"}}}));
+        let budget = json!({"budget": "4992Mi", "used": "1Gi", "member": 4_294_967_297_u64});
+        let capacity = json!({"memory": budget, "storage": budget, "history": "512Mi"});
+        cluster.status.get_or_insert_default().capacity = serde_json::from_value(capacity).unwrap();
+        let resources = json!(standalone(&cluster, "", Vec::new()).containers[0].resources);
+        assert_eq!(resources["requests"]["ephemeral-storage"], "3200Mi");
+        assert_eq!(resources["limits"]["ephemeral-storage"], "10Gi");
+    }
 
     #[test]
     fn the_pod_has_bucket_access_but_is_not_a_member() {

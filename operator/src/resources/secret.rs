@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{annotation_of, metadata, owner_of_data, string_map};
 use crate::authorities::{Authorities, SecondCa};
 use crate::certificates::{self, CertPair};
-use crate::world::{Credentials, Key, cluster_name, key, namespace};
+use crate::world::{Credentials, Key, Templates, cluster_name, key, namespace};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
 const AUTHORITY: [&str; 2] = [CA_CERTIFICATE, "ca.key"];
@@ -23,6 +23,7 @@ pub const PEER_KEY: &str = "peer.key";
 pub const CLIENT_CERTIFICATE: &str = "tls.crt";
 pub const CLIENT_KEY: &str = "tls.key";
 pub const SPEC: &str = "spec.json";
+const TEMPLATES: &str = "templates.json";
 const ENDPOINTS: &str = "endpoints";
 
 /// Builds the CA Secret. It is retained together with the PVCs, so that a recreated cluster adopts both.
@@ -151,10 +152,19 @@ pub fn credentials(
     secret
 }
 
-pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
+/// Builds the Secret with the accepted spec and the app's earlier templates.
+pub fn accepted_spec(cluster: &TaskStoreCluster, templates: Option<&Templates>) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
     let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");
-    secret(cluster, name, "Opaque", &[(SPEC, &spec)])
+    let templates =
+        templates.map(|it| serde_json::to_string(it).expect("a template is always valid JSON"));
+    let mut entries = vec![(SPEC, spec.as_str())];
+    entries.extend(templates.as_deref().map(|it| (TEMPLATES, it)));
+    secret(cluster, name, "Opaque", &entries)
+}
+
+pub fn templates(found: &Secret) -> Option<Templates> {
+    serde_json::from_str(&entry(found, TEMPLATES)?).ok()
 }
 
 /// Whether a ConfigMap was published for this cluster, and is no copy of another cluster's.

@@ -5,7 +5,8 @@
 //!
 //! On deletion, the kubelet stops the app containers first and the sidecars in reverse order. The member keeps serving
 //! until the app has exited, so the app can settle its tasks. Only leadership moves at once: the operator transfers it
-//! (`plan/maintenance`), with SIGTERM as the fallback. No preStop hook is needed.
+//! (`plan/maintenance`), with SIGTERM as the fallback. No preStop hook is needed. If several pods are deleted at once,
+//! the member also stays for as long as the apps in the others need its vote.
 //!
 //! All containers share one grace period, so `MEMBER_GRACE_SECONDS` is added to the app's. An app that overruns eats
 //! into it, but the kubelet leaves the member at least 2 s. That is enough to transfer leadership; otherwise the cost
@@ -20,7 +21,7 @@
 use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
-use crds::names::{self, CA_VOLUME, CLIENT_PORT, annotation};
+use crds::names::{self, CA_VOLUME, CLIENT_PORT, annotation, label};
 use crds::template::TemplateMetadata;
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, PodSecurityContext, PodSpec, SecurityContext, Volume,
@@ -79,10 +80,9 @@ impl<'a> App<'a> {
         sidecars.any(|container| is_sidecar(container) && container.name == name)
     }
 
-    /// Adds the template's labels and annotations without replacing our own, and records the images that the
-    /// spec names.
+    /// Adds the template's labels and annotations, and records the images that the spec names.
     pub fn mark(&self, metadata: &mut ObjectMeta) {
-        add_metadata(metadata, self.metadata);
+        add_template_metadata(metadata, self.metadata);
         let annotations = metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::APP_IMAGES.into(), named(&self.images()));
     }
@@ -119,12 +119,11 @@ impl<'a> App<'a> {
 
     /// Merges the app's pod spec with that of a standalone member.
     pub fn with_member(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
+        let grace = grace_seconds(&self.spec);
         let app = self.connected(cluster, &standalone, "localhost");
         let members = standalone.containers.into_iter();
         let members =
-            members.map(|member| as_sidecar(member, standalone.security_context.as_ref()));
-        let grace = app.termination_grace_period_seconds;
-        let grace = grace.unwrap_or(APP_GRACE_SECONDS);
+            members.map(|member| as_sidecar(member, standalone.security_context.as_ref(), grace));
         PodSpec {
             init_containers: joined(Some(members.collect()), app.init_containers),
             volumes: joined(standalone.volumes, app.volumes),
@@ -162,6 +161,22 @@ impl<'a> App<'a> {
     }
 }
 
+/// Our own labels and annotations stay, except for the name, by which the app's Service may select its pods.
+pub fn add_template_metadata(metadata: &mut ObjectMeta, theirs: &TemplateMetadata) {
+    if theirs.labels.contains_key(label::APP_NAME) {
+        metadata
+            .labels
+            .get_or_insert_default()
+            .remove(label::APP_NAME);
+    }
+    add_metadata(metadata, theirs);
+}
+
+pub fn grace_seconds(app: &PodSpec) -> i64 {
+    app.termination_grace_period_seconds
+        .unwrap_or(APP_GRACE_SECONDS)
+}
+
 pub fn named(images: &BTreeMap<String, String>) -> String {
     serde_json::to_string(images).expect("a map of strings is always valid JSON")
 }
@@ -181,8 +196,18 @@ pub fn token_audience(spec: &PodSpec) -> Option<&String> {
 
 /// Turns the member's container into a sidecar. It gets the security settings that apply to the whole pod
 /// when the member runs alone.
-fn as_sidecar(mut member: Container, pod: Option<&PodSecurityContext>) -> Container {
+fn as_sidecar(
+    mut member: Container,
+    pod: Option<&PodSecurityContext>,
+    app_grace_seconds: i64,
+) -> Container {
     member.restart_policy = Some(ALWAYS.into());
+    // A variable, because an older image would reject an argument.
+    let wait_ms = app_grace_seconds
+        .saturating_mul(1_000)
+        .clamp(0, u32::MAX.into());
+    let wait = variable("TASKSTORE_QUORUM_WAIT_MS", wait_ms.to_string());
+    member.env.get_or_insert_default().push(wait);
     if let Some(pod) = pod {
         let own = member.security_context.take().unwrap_or_default();
         member.security_context = Some(SecurityContext {

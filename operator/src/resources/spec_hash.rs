@@ -37,6 +37,7 @@ const WITHOUT_A_NEW_POD: &[&str] = &[
     "/service",
     "/serviceAccountMetadata",
     "/storage",
+    "/strategy",
     "/tls",
     "/tls/hostNames",
     "/tls/rotate",

@@ -125,7 +125,7 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
 async fn make_cluster(api: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
     let (namespace, wanted) = (api.name, &restore.spec.cluster);
-    let mut spec = wanted.spec.clone().unwrap_or_default();
+    let mut spec = restore.spec.cluster_spec();
     spec.insert("restoredBy".into(), json!(restore.name_any()));
     let mut cluster = DynamicObject::new(&wanted.name, &kind).within(namespace);
     let uid = restore.uid().unwrap_or_default();

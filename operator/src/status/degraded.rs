@@ -96,17 +96,17 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("voters are lagging: {}", view.names.list(&lagging));
         return yes(Reason::MemberLagging, message);
     }
-    for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
-        if let Some(problem) = pod.app_problem() {
-            let member = view.names.of(pod.member);
-            let message = match observed.unready_published_by {
-                PublishedBy::Nobody => {
-                    format!("the Service sends no clients to {member}: {problem}")
-                }
-                _ => format!("the app of {member} is not Ready: {problem}"),
-            };
-            return yes(Reason::AppNotReady, message);
-        }
+    let app_problems = voters(status).filter_map(|member| {
+        let problem = observed.pod_of(member.id)?.app_problem()?;
+        let member = view.names.of(member.id);
+        Some(match observed.unready_published_by {
+            PublishedBy::Nobody => format!("the Service sends no clients to {member}: {problem}"),
+            _ => format!("the app of {member} is not Ready: {problem}"),
+        })
+    });
+    let app_problems = Vec::from_iter(app_problems);
+    if !app_problems.is_empty() {
+        return yes(Reason::AppNotReady, app_problems.join("; "));
     }
     if let Some(message) = shared_node(status) {
         let message = format!("{message}; {}", rebalance_note(view));

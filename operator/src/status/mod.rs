@@ -149,6 +149,20 @@ fn summarize_degraded(status: &mut TaskStoreClusterStatus) {
     }
 }
 
+fn app_summary(view: &View<'_>) -> Option<String> {
+    let (spec, observed) = (&view.cluster.spec, view.observed);
+    spec.template.as_ref()?;
+    let beside_members = observed
+        .present_pods()
+        .filter(|pod| pod.app.is_some() && pod.is_endpoint());
+    let app_pods = observed
+        .app_pods
+        .deployment()
+        .map_or(0, |it| it.pods.ready_replicas);
+    let ready = beside_members.count() as i64 + i64::from(app_pods);
+    Some(format!("{ready}/{}", spec.replicas.max(spec.voters())))
+}
+
 fn template(observed: &Observed) -> Option<Template> {
     let mut pods = observed.pods.values();
     let first = pods.find(|pod| pod.start == StartMode::Serve)?;
@@ -167,6 +181,7 @@ fn summary(view: &View<'_>, members: &[MemberStatus], voters: usize) -> Summary 
     let versions = members.iter().filter_map(|member| member.version.as_ref());
     let version = versions.clone().min().zip(versions.max());
     Summary {
+        app: app_summary(view),
         degraded: None,
         used: capacity::used(view),
         members: Some(format!("{healthy}/{voters}")),

@@ -2,10 +2,11 @@
 
 use crds::status::AppPodCounts;
 use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::DeploymentStrategy;
 
 use super::object::{Lifecycle, Owner};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum AppPods {
     #[default]
     Absent,
@@ -26,7 +27,7 @@ impl AppPods {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Deployment {
     pub uid: String,
     pub version: String,
@@ -34,6 +35,9 @@ pub struct Deployment {
     pub lifecycle: Lifecycle,
     /// The Deployment's `spec.replicas`.
     pub desired: i32,
+    pub strategy: Option<DeploymentStrategy>,
+    /// Set while its deletion waits for its pods: when their grace period ends.
+    pub grace_ends: Option<Timestamp>,
     pub pods: AppPodCounts,
     pub template_hash: String,
     /// `spec.restartedAt` when the template was written.

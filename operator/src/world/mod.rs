@@ -26,6 +26,7 @@ mod restore;
 mod secret_poll;
 pub mod sizes;
 pub mod standby;
+mod templates;
 mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,11 +47,15 @@ pub use credentials::{Authority, Credentials, DefaultSecretProblem, SecretState}
 pub use format::{Names, digest, predecessors, rfc3339};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
-pub use pod::{App, BackupAccess, Crash, Pod, PodAccess, PodPhase, PodProblem, Resize, StartMode};
+pub use pod::{
+    App, BackupAccess, CONFIRMATION_TIME, Crash, Pod, PodAccess, PodPhase, PodProblem, Resize,
+    StartMode,
+};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
 use standby::TakeoverReport;
+pub use templates::Templates;
 pub use volume::{ExpansionStatus, Volume, VolumeState, recreate_from};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -62,6 +67,8 @@ pub struct Observed {
     /// The members' pods, by name.
     pub pods: BTreeMap<String, Pod>,
     pub app_pods: AppPods,
+    /// Only the operator reads them, and only in sidecar mode.
+    pub templates: Option<Templates>,
     pub client_service: Option<Object>,
     /// Whether that Service also has the pods that are not Ready.
     pub unready_published_by: PublishedBy,

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use crds::{MemberId, quantity};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use settings::entry_name::EntryName;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
 use super::sizes::Memory;
+
+/// How long a kubelet may take to report a pod that it has killed at the end of its grace period.
+pub const CONFIRMATION_TIME: SignedDuration = SignedDuration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
@@ -49,6 +52,8 @@ pub struct Pod {
     /// Readiness of the member's container. False for a container that is about to be replaced.
     pub ready: bool,
     pub lifecycle: Lifecycle,
+    /// When the grace period of a terminating pod ends.
+    pub grace_ends: Option<Timestamp>,
     pub owner: Owner,
     pub start: StartMode,
     /// The entry that a rewrite stops before.
@@ -82,6 +87,8 @@ pub struct Pod {
     /// The memory that `template_hash` was computed with. `None` without a limit.
     pub hashed_memory: Option<Memory>,
     pub resize: Resize,
+    /// The size that the member takes its volume to have. `None` in a pod that cannot be told.
+    pub volume_bytes: Option<u64>,
 }
 
 /// How a member was set up to admit clients.

@@ -13,7 +13,7 @@ use crate::world::app_pods::image;
 use crate::world::sidecar::{cluster, mailer};
 use crate::world::{World, m, text};
 
-fn created(replicas: i32) -> World {
+pub fn created(replicas: i32) -> World {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
     world.set_template("app:1", "work");
@@ -21,7 +21,7 @@ fn created(replicas: i32) -> World {
     world
 }
 
-fn settled(replicas: i32) -> World {
+pub fn settled(replicas: i32) -> World {
     let mut world = created(replicas);
     world.run();
     world
@@ -31,11 +31,11 @@ fn scale(world: &mut World, replicas: i32) {
     world.edit(|it| it.spec.replicas = replicas);
 }
 
-fn images(world: &World) -> Vec<&str> {
+pub fn images(world: &World) -> Vec<&str> {
     world.app.pods.iter().map(image).collect()
 }
 
-fn state(world: &World, kind: ConditionType) -> String {
+pub fn state(world: &World, kind: ConditionType) -> String {
     let found = crds::conditions::get(&world.status().conditions, kind).cloned();
     found.map_or("absent".into(), |it| format!("{} {}", it.status, it.reason))
 }
@@ -215,16 +215,18 @@ fn app_pods_that_never_become_ready_stall_the_cluster_until_the_template_is_fixe
     let mut world = settled(3);
     world.edit(|it| it.spec.members = Some(1));
     world.run();
-    world.set_template("crashing:1", "work");
-    for _ in 0..3 {
-        world.run_after(700);
+    for (image, command, culprit) in [
+        ("crashing:1", "work", "stopped at demo-1-"),
+        ("app:3", "localhost", "Deployment demo-app"),
+    ] {
+        world.set_template(image, command);
+        for _ in 0..3 {
+            world.run_after(700);
+        }
+        assert_eq!(images(&world), ["app:1"; 2]);
+        let stalled = world.condition(ConditionType::Stalled);
+        assert!(stalled.message.contains(culprit), "{stalled:?}");
     }
-    assert_eq!(images(&world), ["app:1"; 2]);
-    let stalled = world.condition(ConditionType::Stalled);
-    assert!(
-        stalled.message.contains("Deployment demo-app"),
-        "{stalled:?}"
-    );
     world.set_template("app:2", "work");
     world.run();
     assert_eq!(images(&world), ["app:2"; 2]);

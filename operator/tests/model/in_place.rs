@@ -220,3 +220,22 @@ fn an_operation_records_its_restore_and_an_older_operators_continues() {
         assert!(world.voters().contains(&new), "it was not begun anew");
     }
 }
+
+#[test]
+fn status_advises_nothing_destructive_during_a_pods_grace_period() {
+    let mut world = restoring_in_place(0);
+    let node = world.objects.node_of(m(3)).unwrap().clone();
+    world.kill_node(&node);
+    world.pod_mut(m(3)).grace_ends = Some(world.now + jiff::SignedDuration::from_secs(30));
+    world.run();
+    assert_eq!(
+        world.waits(),
+        ["waits: waiting for old pods to terminate: m3"]
+    );
+    world.run_after(40);
+    assert!(
+        world.waits()[0].contains("acceptUnconfirmed"),
+        "{:?}",
+        world.waits()
+    );
+}

@@ -32,6 +32,7 @@ mod predecessors;
 mod quota;
 mod reconcile;
 mod recovery;
+mod releases;
 mod replay_crashes;
 mod report;
 mod requeues;

@@ -123,7 +123,7 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
         server.forget_requests();
         let output = plugin::restart::run(&session, now).await;
         let output = output.expect("the object was patched");
-        let wait = "kubectl wait taskstorecluster/demo --namespace shop";
+        let wait = "kubectl taskstore rollout status demo --namespace shop";
         assert!(output.contains(wait), "{output}");
         let patch = &server.requests(&format!("PATCH {CLUSTER}?"))[0];
         assert_eq!(patch.body, json!({"spec": {"restartedAt": wanted}}));

@@ -10,7 +10,7 @@ use operator::resources;
 use operator::world::StartMode;
 use serde_json::{Value, json};
 
-fn pod(cluster: &TaskStoreCluster) -> Pod {
+pub fn pod(cluster: &TaskStoreCluster) -> Pod {
     pod_in_mode(cluster, StartMode::Serve)
 }
 
@@ -66,6 +66,11 @@ fn the_template_does_not_change_the_members_container() {
     assert_eq!(security.seccomp_profile.take(), pod.seccomp_profile);
     assert_eq!(security.run_as_non_root, Some(true));
     same.restart_policy = None;
+    let wait = same.env.as_mut().unwrap().pop();
+    assert_eq!(
+        json!(wait),
+        json!({"name": "TASKSTORE_QUORUM_WAIT_MS", "value": "60000"})
+    );
     assert_eq!(same, alone.containers[0]);
     let volumes = |spec: &PodSpec| spec.volumes.clone().unwrap();
     assert_eq!(volumes(&beside)[..2], volumes(&alone)[..2]);
@@ -135,7 +140,13 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
     let volumes: Vec<&str> = volumes.map(|volume| volume.name.as_str()).collect();
     assert_eq!(
         volumes,
-        ["data", "tls", "taskstore-member-tokens", "mine"],
+        [
+            "data",
+            "tls",
+            "taskstore-member-tokens",
+            "taskstore-volume-size",
+            "mine"
+        ],
         "the CA of its Secret is the user's"
     );
     assert!(!named(apps(&theirs)[0]).contains(&ca.to_owned()));

@@ -87,6 +87,8 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         volumes,
         pods,
         app_pods,
+        // These are the past.
+        templates: _,
         client_service,
         unready_published_by,
         peer_service,
@@ -127,10 +129,11 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         spec_violations: _,
         verdict: _,
     } = &observed;
-    // A store that has never had access rules was not told to remove them.
+    // A store that has never had access rules was not told to remove them. One that is created hibernated gets its
+    // rules when it wakes.
     let applied_rules = applied_rules
         .as_ref()
-        .filter(|it| it.rules.is_some() || it.rejected.is_some());
+        .filter(|it| !pods.is_empty() && (it.rules.is_some() || it.rejected.is_some()));
     let mut lines = vec![
         format!(
             "refused {rejected_expansion:?} restore {restore:?} {in_place:?} {lifetimes:?} drill {}",
@@ -193,7 +196,11 @@ fn fingerprint_of(world: &World) -> Vec<String> {
     let policy = cluster.spec.backup.as_ref();
     let is_by_hand = policy.is_some_and(|policy| policy.suspend);
     let conditions = status.conditions.iter();
-    for condition in conditions.filter(|one| !(is_by_hand && one.type_ == "BackupVerified")) {
+    let is_past = |kind: &str| {
+        (is_by_hand && kind == "BackupVerified")
+            || (pods.is_empty() && kind.ends_with("AccessReady"))
+    };
+    for condition in conditions.filter(|one| !is_past(&one.type_)) {
         let (kind, reason) = (&condition.type_, &condition.reason);
         lines.push(format!("{kind} {} {reason}", condition.status));
     }
@@ -286,6 +293,8 @@ fn pod_line(pod: &Pod) -> String {
         memory_request,
         hashed_memory,
         resize,
+        volume_bytes,
+        grace_ends: _,
     } = pod;
     let app = app.as_ref().map(|app| {
         let App {
@@ -301,7 +310,7 @@ fn pod_line(pod: &Pod) -> String {
     format!(
         "pod {phase:?} {ready} {lifecycle:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \
          {named_image:?} {problem:?} {app:?} {backup_access:?} {memory_limit:?} {memory_request:?} {hashed_memory:?} \
-         {resize:?}"
+         {resize:?} {volume_bytes:?}"
     )
 }
 

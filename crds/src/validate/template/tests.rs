@@ -57,8 +57,9 @@ fn rejects_fields_that_would_break_the_member() {
         ("containers/0/imagee", json!("app:1"), "containers[0].imagee", "would be dropped"),
         ("containers/0/livenessProbe", json!({"httpGet": {"port": 80, "paht": "/"}}),
             "containers[0].livenessProbe.httpGet.paht", "would be dropped"),
-        ("containers/0/restartPolicyRules", json!([{"action": "Restart"}]),
-            "containers[0].restartPolicyRules", "would be dropped"),
+        ("containers/0/restartPolicyRules", json!([{"action": "RestartAllContainers"}]),
+            "containers[0].restartPolicyRules[0].action", "restart the member"),
+        ("hostnameOverride", json!("me"), "hostnameOverride", "DNS name"),
         ("containers/0/env", json!([{"name": "A", "value": 1}]), "containers[0].env[0].value", "invalid type"),
     ];
     for (pointer, value, field, text) in table {

@@ -12,7 +12,10 @@ use serde_json::{Value, json};
 
 const DEPLOYMENT: &str = "deployment/mailer-app";
 
-async fn created(test: &TestContext, change: impl FnOnce(&mut Value)) -> Result<(Store, Value)> {
+pub(super) async fn created(
+    test: &TestContext,
+    change: impl FnOnce(&mut Value),
+) -> Result<(Store, Value)> {
     let plain = mailer::cluster(&images::product().await?.node.reference);
     let mut cluster = plain.clone();
     change(&mut cluster["spec"]);
@@ -30,7 +33,7 @@ async fn scale(test: &TestContext, replicas: i32) -> Result<()> {
         .map(drop)
 }
 
-async fn await_reason(store: &Store, kind: ConditionType, reason: Reason) -> Result<()> {
+pub(super) async fn await_reason(store: &Store, kind: ConditionType, reason: Reason) -> Result<()> {
     let is_reported = |cluster: &_| has_reason(cluster, kind, reason);
     store
         .until(reason.as_str(), READY_TIMEOUT, is_reported)

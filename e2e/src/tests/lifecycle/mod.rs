@@ -7,6 +7,7 @@ pub mod hibernation;
 pub mod migration;
 pub mod orphan;
 pub mod recreate;
+pub mod releases;
 pub mod rollout;
 pub mod scale;
 pub mod service;

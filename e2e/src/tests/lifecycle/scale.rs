@@ -235,7 +235,8 @@ fn leaves(pod: &Pod, uid: &str) -> bool {
 /// Whether the budget allows no eviction and the disruption controller has seen that.
 fn allows_none(budget: &PodDisruptionBudget) -> bool {
     budget.status.as_ref().is_some_and(|status| {
-        status.disruptions_allowed == 0 && status.observed_generation >= budget.metadata.generation
+        status.disruptions_allowed.unwrap_or(0) == 0
+            && status.observed_generation >= budget.metadata.generation
     })
 }
 

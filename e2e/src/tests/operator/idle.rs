@@ -102,7 +102,7 @@ async fn enable_backups(test: &TestContext, store: &Store) -> Result<()> {
     let name = crds::names::disruption_budget(&store.name);
     let is_open = |budget: Option<&PodDisruptionBudget>| {
         let status = budget.and_then(|budget| budget.status.as_ref());
-        status.is_some_and(|status| status.disruptions_allowed > 0)
+        status.is_some_and(|status| status.disruptions_allowed > Some(0))
     };
     tokio::time::timeout(READY_TIMEOUT, await_condition(budgets, &name, is_open)).await??;
     Ok(())

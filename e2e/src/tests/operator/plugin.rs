@@ -166,7 +166,7 @@ impl Plugin {
     }
 
     /// Returns what `kubectl taskstore` prints in the test's namespace.
-    async fn run(&self, arguments: &[&str]) -> Result<String> {
+    pub async fn run(&self, arguments: &[&str]) -> Result<String> {
         let in_namespace = ["--namespace", self.test.namespace.as_str()];
         let all = [&["taskstore"], arguments, &in_namespace].concat();
         let known = search_path();

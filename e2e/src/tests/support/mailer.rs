@@ -58,6 +58,21 @@ impl Backlog {
         })
     }
 
+    /// For a store whose members have other addresses now.
+    pub async fn reconnected(self, store: &Store) -> Result<Self> {
+        let created = self.created;
+        Ok(Self {
+            created,
+            ..Self::open(store).await?
+        })
+    }
+
+    /// Returns how many attempts have ended without completing their task.
+    pub async fn repeats(&self) -> Result<u64> {
+        let stats = self.queue.stats().await?;
+        Ok(stats.lease_expirations_total + stats.failed_total)
+    }
+
     pub async fn add(&mut self, tasks: u64) -> Result<()> {
         let task = |number: u64| v1::NewTask {
             id: number.to_string(),

@@ -105,6 +105,12 @@ pub struct MemberArgs {
     /// SIGTERM ends the delay.
     #[arg(long, default_value_t = 0)]
     pub shutdown_delay_ms: u64,
+    /// How much longer to keep serving while members that are not stopping need this one for a quorum.
+    #[arg(long, env = "TASKSTORE_QUORUM_WAIT_MS", default_value_t = 0)]
+    pub quorum_wait_ms: u32,
+    /// File with the size of the volume in bytes, which limits the storage budget on a larger file system.
+    #[arg(long, env = "TASKSTORE_VOLUME_SIZE_FILE")]
+    pub volume_size_file: Option<PathBuf>,
     /// File that names the log entry being replayed, in case it crashes the member. Written only if it exists.
     #[arg(long, default_value = "/dev/termination-log")]
     pub termination_log: PathBuf,
@@ -169,6 +175,8 @@ pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     config.feature_level = args.level.feature_level;
     config.backup_credentials_dir = args.backup_credentials_dir;
     config.shutdown_delay_ms = args.shutdown_delay_ms;
+    config.quorum_wait_ms = args.quorum_wait_ms.into();
+    config.volume_size_file = args.volume_size_file;
     config.inspect = args.inspect;
     config.rewrite_from = args.rewrite_from.map(MemberId);
     config.rewrite_any = args.rewrite_any;

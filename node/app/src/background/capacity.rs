@@ -1,5 +1,7 @@
 //! Measures the member's memory limit and volume, from which the service derives its budgets.
 
+use std::path::Path;
+
 use member::cgroup::MemoryCgroup;
 use member::config::Config;
 use service::resources::Resources;
@@ -12,18 +14,28 @@ pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resour
     let log_bytes = log
         .disk()
         .map_or(config.log_budget_bytes, |disk| disk.budget_bytes);
-    let data_dir = config.data_dir.clone();
+    let (data_dir, size_file) = (config.data_dir.clone(), config.volume_size_file.clone());
     let mut largest_bytes = 0;
     move || {
         // A volume never shrinks, but ZFS reports a smaller size as other data fills its pool. That is a full disk,
         // which must not lower the budget and evict the whole store's history.
         largest_bytes = volume_bytes(&data_dir).ok()?.max(largest_bytes);
+        let granted_bytes = match &size_file {
+            Some(path) => read_size(path)?,
+            None => u64::MAX,
+        };
         Some(Resources {
             memory_limit_bytes: memory_limit_bytes(),
-            volume_bytes: largest_bytes,
+            volume_bytes: largest_bytes.min(granted_bytes),
             log_bytes,
         })
     }
+}
+
+fn read_size(path: &Path) -> Option<u64> {
+    let read = || anyhow::Ok(std::fs::read_to_string(path)?.trim().parse()?);
+    let warn = |error: &_| tracing::warn!(%error, path = %path.display(), "cannot read the size of the volume");
+    read().inspect_err(warn).ok()
 }
 
 /// Returns a function that reads the current limit, in bytes.

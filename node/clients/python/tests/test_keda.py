@@ -18,7 +18,7 @@ TRIGGER = re.compile(r"url: https://\S+?(/v1/\S+)\n\s+valueLocation: (\w+)")
 
 def test_keda_reads_the_backlog(member: Member, store: Store, namespace: str) -> None:
     triggers = TRIGGER.findall(PAGE.read_text())
-    assert [place for _, place in triggers] == ["available", "running"]
+    assert [place for _, place in triggers] == ["startable", "running"]
 
     def asked() -> list[float]:
         values = []

@@ -75,6 +75,10 @@ impl Gate {
         self.set(&self.is_stopping, true);
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
     /// Ends the shutdown delay, if there was one.
     pub fn close(&self) {
         self.stop();
@@ -128,7 +132,7 @@ impl Gate {
             is_fenced: self.is_fenced.load(Ordering::Acquire),
             is_ready,
             awaits_check: matters(ServingState::AwaitsCheck) && self.lacks_clearance(takeover),
-            is_stopping: self.is_stopping.load(Ordering::Acquire),
+            is_stopping: self.is_stopping(),
             is_closing: self.is_closing.load(Ordering::Acquire),
         };
         (facts, takeover)
@@ -185,7 +189,7 @@ impl Gate {
         let waiting = match (origin, content) {
             // The member that the client called decides how long it waits.
             (Origin::Peer, _) => class,
-            _ if self.is_stopping.load(Ordering::Acquire) => {
+            _ if self.is_stopping() => {
                 self.check(RequestClass::LongPoll)?;
                 RequestClass::LongPoll
             }

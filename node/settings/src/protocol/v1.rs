@@ -377,6 +377,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "cancelled", camel_name: "cancelled", number: 14, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, rejects_empty: false, bounds: &[], about: "" },
         Field { name: "pending", camel_name: "pending", number: 15, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, rejects_empty: false, bounds: &[], about: "" },
         Field { name: "unfinished_bytes", camel_name: "unfinishedBytes", number: 16, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, rejects_empty: false, bounds: &[], about: "Total payload size of the unfinished tasks, which the queue's `max_bytes` limits." },
+        Field { name: "startable", camel_name: "startable", number: 17, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, rejects_empty: false, bounds: &[], about: "Available tasks that more workers could start now. It excludes those that a pause, a concurrency limit, a rate limit or the order of their group holds back. Scale workers by this count." },
     ] },
     Message { name: "ListQueuesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, rejects_empty: false, bounds: &[], about: "Empty means all namespaces." },

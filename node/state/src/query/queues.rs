@@ -204,6 +204,7 @@ impl State {
         Some(v1::QueueStatsResponse {
             scheduled: count(TaskState::Scheduled),
             available: count(TaskState::Available),
+            startable: queue.startable().min(self.start_capacity(id)),
             running: count(TaskState::Running),
             retryable: count(TaskState::Retryable),
             completed: count(TaskState::Completed),

@@ -238,9 +238,11 @@ fn the_age_of_a_queue_ignores_tasks_that_are_blocked_in_their_fifo_group() {
     let mut queue = blocked_group();
     queue.world.pass(5_000);
     assert_eq!(queue.stats().oldest_available_ms, 0);
+    assert_eq!(queue.stats().startable, 0);
     queue.world.pass(55_000);
     queue.world.pass(700);
     assert_eq!(queue.stats().oldest_available_ms, 700, "since a is due");
+    assert_eq!(queue.stats().startable, 1);
 }
 
 #[test]

@@ -211,7 +211,10 @@ pub fn verified(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Condition {
     };
     let (overdue, at) = (passed.checked_add(interval(scope) * 2), rfc3339(passed));
     if draft.is_due_at(overdue.unwrap_or(Timestamp::MAX)) {
-        let message = format!("the last successful restore test finished at {at}");
+        let mut message = format!("the last successful restore test finished at {at}");
+        if last.outcome != DrillOutcome::Passed {
+            message += &format!("; the last one did not finish: {why}");
+        }
         return no(Reason::DrillOverdue, message);
     }
     let message = match last.outcome {

@@ -1,4 +1,4 @@
-//! Hibernation: deletes all pods and keeps all PVCs. Members resume with the same IDs and volumes.
+//! Hibernation: deletes all pods, the app pods first, and keeps all PVCs. Members resume with the same IDs and volumes.
 //!
 //! No operation is recorded, because the pods show the progress. Hibernation gives up the quorum on purpose, so it
 //! relies on `apply` rechecking the cluster object before it deletes pods.
@@ -6,6 +6,7 @@
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
 use crate::actions::{DeleteReason, PodAction};
+use crate::plan::app_shutdown;
 use crate::plan::draft::Draft;
 use crate::plan::waiting::Waiting;
 use crate::world::{Lifecycle, Owner};
@@ -23,6 +24,12 @@ pub fn plan(draft: &mut Draft<'_>) {
     terminating.retain(|member| draft.observed.is_volume_terminating(*member));
     if !terminating.is_empty() {
         return draft.wait(Waiting::HibernationBlocked(terminating));
+    }
+    if app_shutdown::plan(&draft.observed.app_pods, draft.now)
+        .runs_until
+        .is_some()
+    {
+        return draft.wait(Waiting::AppPodsGone);
     }
     for pod in draft.observed.pods.values() {
         if pod.lifecycle == Lifecycle::Present && pod.owner != Owner::Other {

@@ -8,6 +8,7 @@ use crate::actions::{Impact, PodAction};
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
 use crate::plan::roster::MemberRole;
+use crate::resources::release::holds_back;
 use crate::world::{Leader, Pod, StartMode};
 
 /// Whether the pod can change without affecting the quorum: it is not running, has never voted, or is blocked by a slow
@@ -44,6 +45,7 @@ pub fn loses_volume(draft: &Draft<'_>, member: MemberId, due: PodChange) -> bool
 pub fn pod(draft: &mut Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     match draft.remedies(pod.member).update {
         Some(PodChange::Name) => draft.act(set_image(draft, pod, None, Impact::Nothing)),
+        Some(_) if pod.start == StartMode::Serve && holds_back(draft.cluster, pod.member) => {}
         Some(due) if is_idle(draft, pod, role) && !loses_volume(draft, pod.member, due) => {
             draft.act(update(draft, pod, due, Impact::Nothing));
             return true;

@@ -1,12 +1,14 @@
-//! Raises the memory of running pods in place. If Kubernetes cannot, `rollout` restarts the pod for a change of the
-//! spec, and `growth` replaces the member for autoscaling.
+//! Gives running pods their memory and the size of their volume. If Kubernetes cannot raise the memory in place,
+//! `rollout` restarts the pod for a change of the spec, and `growth` replaces the member for autoscaling.
 
 use jiff::SignedDuration;
 
 use crate::actions::PodAction;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::DEFERRED_MAX;
+use crate::plan::remedy::Remedies;
 use crate::plan::waiting::Waiting;
+use crate::resources::volume_size;
 use crate::world::sizes::{Memory, larger_successor};
 use crate::world::{Pod, Resize};
 
@@ -14,8 +16,15 @@ use crate::world::{Pod, Resize};
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 pub fn plan(draft: &mut Draft<'_>) {
+    let volume_bytes = volume_size::bytes(draft.cluster);
     for member in draft.roster().into_keys() {
         let pod = draft.observed.pod_of(member).filter(|it| it.node.is_some());
+        if let Some(pod) = pod.filter(|it| it.is_up() && it.volume_bytes.is_some_and(|it| it != volume_bytes))
+            // Two changes of one pod would conflict.
+            && let Remedies { update: None, resize: None, .. } = draft.remedies(member)
+        {
+            draft.act(PodAction::SetVolumeSize(pod.seen(), volume_bytes));
+        }
         // A successor was created with the target, unless that has failed before.
         let pod = pod.filter(|_| larger_successor(draft.cluster) != Some(member));
         if let Some((pod, memory)) = pod.zip(draft.remedies(member).resize) {

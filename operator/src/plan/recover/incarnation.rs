@@ -8,7 +8,7 @@ use crds::status::Membership;
 use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::waiting::Waiting;
-use crate::world::{Lifecycle, Pod, PodPhase, Volume};
+use crate::world::{CONFIRMATION_TIME, Lifecycle, Pod, PodPhase, Volume};
 
 /// Deletes the pods of earlier incarnations. Returns true once all are gone or listed in
 /// `spec.recovery.acceptUnconfirmed`.
@@ -21,11 +21,20 @@ pub fn stop_old_pods(
     let accepted = &draft.cluster.spec.recovery.accept_unconfirmed;
     let pods = draft.observed.pods.values();
     let earlier = pods.filter(|pod| pod.member.incarnation() < new.incarnation());
-    let (present, terminating): (Vec<&Pod>, _) =
+    let (present, mut terminating): (Vec<&Pod>, _) =
         earlier.partition(|pod| pod.lifecycle == Lifecycle::Present);
-    let mut members: Vec<MemberId> = terminating.iter().map(|pod| pod.member).collect();
-    members.retain(|member| *member == source || !accepted.contains(member));
-    let is_done = present.is_empty() && members.is_empty();
+    terminating.retain(|pod| pod.member == source || !accepted.contains(&pod.member));
+    let is_done = present.is_empty() && terminating.is_empty();
+    let mut members = Vec::new();
+    for pod in terminating {
+        match pod
+            .grace_ends
+            .is_none_or(|at| draft.is_due_at(at + CONFIRMATION_TIME))
+        {
+            true => members.push(pod.member),
+            false => draft.wait_for(pod.member, Waiting::PodsGone),
+        }
+    }
     for pod in present {
         draft.act(PodAction::Delete(pod.seen(), why));
     }

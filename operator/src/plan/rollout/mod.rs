@@ -11,8 +11,8 @@
 //! A running pod on a node that the spec excludes is left to `migration`.
 //!
 //! In sidecar mode, app images are also updated one pod at a time, without restarting the member. As in a Deployment,
-//! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A pod whose app
-//! is down anyway waits only until the operation's deadline.
+//! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A member that is
+//! down neither gets new app images nor holds them up.
 
 mod memory_limit;
 
@@ -27,15 +27,17 @@ use crate::plan::change::transfer_leader;
 use crate::plan::draft::{Draft, OPERATION_OVERDUE_AFTER};
 use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update};
 use crate::plan::pod_diff::{PodChange, outdated};
+use crate::plan::release::updated_member;
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
+use crate::resources::release::canary;
 use crate::world::{Lifecycle, Pod, PodProblem, VolumeState, quorum};
 
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
     }
-    if let Some(member) = current(draft) {
+    if let Some(member) = updated_member(draft) {
         return review(draft, member);
     }
     // An unfinished membership change takes priority.
@@ -51,7 +53,11 @@ pub fn plan(draft: &mut Draft<'_>) {
             let stalled = by.iter().find_map(|member| stalled_app(draft, *member));
             draft.wait(stalled.unwrap_or(Waiting::UpdateBlocked { next, by }));
         }
-        Next::Blocked { .. } | Next::Nobody => {}
+        Next::Blocked { .. } | Next::Nobody => {
+            if let Some(stalled) = canary(draft.cluster).and_then(|it| stalled_app(draft, it)) {
+                draft.wait(stalled);
+            }
+        }
     }
 }
 
@@ -70,14 +76,6 @@ fn memory_hold(draft: &Draft<'_>) -> Option<Waiting> {
     let voters = draft.voters().into_iter();
     let mut pods = voters.filter_map(|voter| draft.observed.pod_of(voter));
     pods.find_map(|pod| memory_limit::hold(draft, pod))
-}
-
-/// Returns the member being updated, if a rollout is running.
-fn current(draft: &Draft<'_>) -> Option<MemberId> {
-    match draft.job()? {
-        Job::Rollout(step) => Some(step.member()),
-        _ => None,
-    }
 }
 
 fn review(draft: &mut Draft<'_>, member: MemberId) {
@@ -115,7 +113,8 @@ fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
 
 /// Whether a rolling update is between two members.
 pub fn may_yield(draft: &mut Draft<'_>) -> bool {
-    current(draft).is_some_and(|it| !is_due_for_replacement(draft, it) && has_rejoined(draft, it))
+    updated_member(draft)
+        .is_some_and(|it| !is_due_for_replacement(draft, it) && has_rejoined(draft, it))
 }
 
 /// Whether the member is serving again, or has lost its volume and needs a replacement instead.
@@ -133,7 +132,7 @@ fn has_rejoined(draft: &Draft<'_>, member: MemberId) -> bool {
 /// Returns the app problem that the operation waits for.
 fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<String> {
     let pod = draft.observed.pod_of(member)?;
-    let is_waited_for = current(draft) == Some(member)
+    let is_waited_for = updated_member(draft) == Some(member)
         && !draft.is_overdue()
         && draft.remedies(pod.member).restart().is_none();
     pod.app_problem().filter(|_| is_waited_for).cloned()
@@ -150,7 +149,7 @@ enum Next {
 }
 
 fn next_member(draft: &Draft<'_>) -> Next {
-    let (voters, leader, current) = (draft.voters(), draft.leader, current(draft));
+    let (voters, leader, current) = (draft.voters(), draft.leader, updated_member(draft));
     let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
     let mut due: Vec<&Pod> = pods.collect();
     due.retain(|pod| {
@@ -158,6 +157,7 @@ fn next_member(draft: &Draft<'_>) -> Next {
             && !is_idle(draft, pod, MemberRole::Voter)
             && !draft.remedies(pod.member).needs_node
             && memory_limit::hold(draft, pod).is_none()
+            && !(is_app_only(draft, pod) && leader.is_some_and(|it| !it.is_alive(pod.member)))
     });
     // The sort is stable, so the oldest of equal members comes first.
     due.sort_by_key(|pod| {
@@ -178,9 +178,18 @@ fn next_member(draft: &Draft<'_>) -> Next {
     first.unwrap_or(Next::Nobody)
 }
 
+fn is_app_only(draft: &Draft<'_>, pod: &Pod) -> bool {
+    draft.remedies(pod.member).restart() == Some(PodChange::App)
+}
+
 /// Returns the members that block this one's restart, or `None` if it may go down.
 fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option<Vec<MemberId>> {
     let observed = draft.observed;
+    if let Some(canary) = canary(draft.cluster).filter(|it| *it != pod.member)
+        && !observed.present_pod(canary).is_some_and(Pod::is_endpoint)
+    {
+        return Some(vec![canary]);
+    }
     let others = voters.iter().copied().filter(|voter| *voter != pod.member);
     let Some(leader) = draft.leader else {
         // If all members run but a quorum of them has no leader, the unready pods may be the cause.
@@ -206,6 +215,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
             && (pod.app_problem().is_some()
                 || observed.pod_of(member).and_then(Pod::app_problem).is_none())
     };
+    let others = others.filter(|other| leader.is_alive(*other) || !is_app_only(draft, pod));
     let by: Vec<MemberId> = others.filter(|other| !is_healthy(*other)).collect();
     (!by.is_empty()).then_some(by)
 }
@@ -221,7 +231,7 @@ fn is_leaderless(draft: &Draft<'_>, member: MemberId) -> bool {
 }
 
 pub fn change(draft: &mut Draft<'_>) {
-    let Some(member) = current(draft) else {
+    let Some(member) = updated_member(draft) else {
         return;
     };
     match next_member(draft) {

@@ -4,10 +4,11 @@ use crds::TaskStoreCluster;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::actions::AppPodsAction;
 use operator::observe::{ClusterObject, app_pods};
 use operator::resources;
-use operator::world::AppPods;
+use operator::world::{AppPods, Templates};
 use serde_json::json;
 
 use super::World;
@@ -19,6 +20,7 @@ const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 pub struct App {
     pub deployment: Option<Deployment>,
     pub pods: Vec<PodTemplateSpec>,
+    pub templates: Templates,
     /// The operator lacks the permission for Deployments.
     pub is_forbidden: bool,
     /// The controller does nothing.
@@ -33,10 +35,12 @@ pub fn image(pod: &PodTemplateSpec) -> &str {
     spec.containers[0].image.as_deref().unwrap()
 }
 
+/// The command `localhost` stands for an app that works only beside a member.
 fn runs(pod: &PodTemplateSpec) -> bool {
-    !["bad:", "crashing:"]
+    let is_broken = ["bad:", "crashing:"]
         .iter()
-        .any(|it| image(pod).starts_with(it))
+        .any(|it| image(pod).starts_with(it));
+    !is_broken && json!(pod)["spec"]["containers"][0]["command"][0] != "localhost"
 }
 
 impl World {
@@ -60,7 +64,10 @@ impl World {
         cluster: &TaskStoreCluster,
         action: &AppPodsAction,
     ) -> Outcome {
-        assert!(!self.app.is_forbidden, "{action:?} is forbidden");
+        assert!(
+            !self.app.is_forbidden || *action == AppPodsAction::KeepTemplate,
+            "{action:?} is forbidden"
+        );
         let found = self.app.deployment.clone();
         let at = |version: &String| {
             let found = found
@@ -73,21 +80,25 @@ impl World {
             .and_then(|it| it.metadata.generation)
             .unwrap_or(0)
             + 1;
-        let build =
-            |adds_token| resources::app_pods::build(cluster, generation, adds_token).unwrap();
+        let build = |cluster, adds_token| {
+            resources::app_pods::build(cluster, generation, adds_token).unwrap()
+        };
+        let released = resources::release::for_new_pod(cluster, &self.observe(), None);
         let mut next = match action {
             AppPodsAction::Create if found.is_some() => return Ok(()),
-            AppPodsAction::Create => build(false),
+            AppPodsAction::Create => build(&*released, false),
             AppPodsAction::Update {
                 adds_token,
                 version,
             } => Deployment {
                 status: at(version)?.status,
-                ..build(*adds_token)
+                ..build(cluster, *adds_token)
             },
             AppPodsAction::Scale { count, version } => {
                 let mut found = at(version)?;
-                found.spec.as_mut().unwrap().replicas = Some(*count);
+                let spec = &mut found.spec;
+                (spec.replicas, spec.strategy) =
+                    (Some(*count), Some(resources::app_pods::strategy(cluster)));
                 found
             }
             AppPodsAction::Adopt { version } => {
@@ -95,7 +106,25 @@ impl World {
                 found.metadata.owner_references = Some(vec![resources::owner(cluster)]);
                 found
             }
+            AppPodsAction::KeepTemplate => {
+                self.app.templates = self.app.templates.after(cluster.spec.template.as_ref());
+                return Ok(());
+            }
             AppPodsAction::Delete { uid } => {
+                let Some(mut found) = found
+                    .clone()
+                    .filter(|it| it.metadata.uid.as_ref() == Some(uid))
+                else {
+                    return Ok(());
+                };
+                found
+                    .metadata
+                    .deletion_timestamp
+                    .get_or_insert(Time(self.now));
+                found.metadata.finalizers = Some(vec!["foregroundDeletion".into()]);
+                found
+            }
+            AppPodsAction::Abandon { uid } => {
                 self.app
                     .deployment
                     .take_if(|it| it.metadata.uid.as_ref() == Some(uid));
@@ -119,20 +148,23 @@ impl World {
         app.deployment.take_if(|it| {
             let mut owners = it.metadata.owner_references.iter().flatten();
             owners.any(|owner| owner.uid != uid)
+                || (it.metadata.deletion_timestamp.is_some() && !app.is_frozen)
         });
         let Some(deployment) = app.deployment.as_mut().filter(|_| !app.is_frozen) else {
             app.pods.retain(|_| app.is_frozen);
             return *app != before;
         };
-        let (spec, pods) = (deployment.spec.as_ref().unwrap(), &mut app.pods);
+        let (spec, pods) = (&deployment.spec, &mut app.pods);
         let (wanted, template) = (spec.replicas.unwrap() as usize, &spec.template);
         let is_full = pods.len() < wanted && app.quota.is_some_and(|it| pods.len() >= it);
         let old = pods.iter().position(|pod| pod != template);
+        let has_room = app.quota.is_none_or(|it| pods.len() < it)
+            || json!(spec.strategy)["rollingUpdate"]["maxUnavailable"] != 0;
         if pods.len() > wanted {
             pods.remove(old.unwrap_or(0));
         } else if pods.len() < wanted && !is_full {
             pods.push(template.clone());
-        } else if let Some(old) = old.filter(|_| runs(template)) {
+        } else if let Some(old) = old.filter(|_| runs(template) && has_room) {
             pods[old] = template.clone();
         }
         let is_overdue =

@@ -182,6 +182,11 @@ impl World {
                 return self.set_memory_limit(volume, *bytes);
             }
             Action::Pod(PodAction::Resize(pod, memory)) => return self.resize_pod(pod, memory),
+            Action::Pod(PodAction::SetVolumeSize(pod, bytes)) => {
+                let found = self.objects.pod_of(pod.member).ok_or(Rejected("no pod"))?;
+                guarded(&found.version, &pod.version)?;
+                self.pod_mut(pod.member).volume_bytes = Some(*bytes);
+            }
             Action::Pod(PodAction::MarkResized(pod, memory)) => {
                 return self.mark_resized(&seen.0, pod, memory);
             }
@@ -671,7 +676,11 @@ impl World {
         };
         assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
         let image = resources::pod::member_image(cluster, observed, member, start);
-        let cluster = &*sizes::for_member(cluster, member, observed.volume_of(member));
+        let released = match start {
+            StartMode::Serve => resources::release::for_new_pod(cluster, observed, Some(member)),
+            _ => std::borrow::Cow::Borrowed(cluster),
+        };
+        let cluster = &*sizes::for_member(&released, member, observed.volume_of(member));
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);
         let annotations = pod.metadata.annotations.as_ref().expect("rendered");

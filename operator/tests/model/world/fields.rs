@@ -68,6 +68,11 @@ fn given(path: &str) -> Option<Value> {
             [{"operator": "Exists"}],
         ]),
         "storage.logBudget" => json!(["256Mi", "512Mi", "2Gi"]),
+        "strategy" => json!([
+            {"type": "RollingUpdate"},
+            {"rollingUpdate": {"maxUnavailable": 0, "maxSurge": 2}},
+            {"rollingUpdate": {"maxUnavailable": "50%"}},
+        ]),
         "template.spec" => json!([
             app(json!({"name": "app", "image": "app:2"})),
             app(json!({"name": "app", "image": "app:1", "command": ["work"]})),

@@ -236,7 +236,9 @@ impl World {
             for (member, known) in &mut observed.members {
                 let pod = self.objects.pod_of(*member);
                 let bundle = pod.map(|pod| self.trust.of(pod)).unwrap_or_default();
-                let report = known.report.as_mut().expect("it reports");
+                let Some(report) = known.report.as_mut() else {
+                    continue;
+                };
                 report.bundle = bundle;
                 report.capacity = self.capacity_report(*member);
                 self.report_needs(report);
@@ -250,6 +252,7 @@ impl World {
         observed.draining_nodes = self.cordoned.iter().cloned().collect();
         self.compare_services(&mut observed);
         observed.app_pods = self.observe_app_pods();
+        observed.templates = Some(self.app.templates.clone());
         observed.free_node = self.free_node();
         self.observe_zones(&mut observed);
         observed.on_excluded_nodes = self.on_excluded_nodes();
@@ -782,6 +785,21 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
             ),
             None => "no operation".to_owned(),
         });
+    }
+    let [before, canary] = [&old.release, &new.release].map(|it| Some(it.clone()?.canary?.member));
+    if before != canary {
+        words.push(canary.map_or("no canary".into(), |it| {
+            format!("canary {}", text::short(it))
+        }));
+    } else if words.is_empty() && old.release != new.release {
+        words.push(
+            if new.release.is_some() {
+                "a release"
+            } else {
+                "no release"
+            }
+            .into(),
+        );
     }
     if old.autoscaling != new.autoscaling {
         words.push(autoscaling::describe(new));

@@ -614,6 +614,7 @@ type QueueStatsResponse struct {
 	Cancelled             uint64   `json:"cancelled,omitzero"`
 	Pending               uint64   `json:"pending,omitzero"`
 	UnfinishedBytes       uint64   `json:"unfinished_bytes,omitzero"`
+	Startable             uint64   `json:"startable,omitzero"`
 }
 
 type ListQueuesRequest struct {

@@ -799,6 +799,11 @@ export interface QueueStatsResponse {
   pending: number;
   /** Total payload size of the unfinished tasks, which the queue's `max_bytes` limits. */
   unfinishedBytes: number;
+  /**
+   * Available tasks that more workers could start now. It excludes those that a pause, a concurrency limit, a rate
+   * limit or the order of their group holds back. Scale workers by this count.
+   */
+  startable: number;
 }
 
 export interface QueueStatsResponseJson {
@@ -818,6 +823,7 @@ export interface QueueStatsResponseJson {
   cancelled?: number;
   pending?: number;
   unfinished_bytes?: number;
+  startable?: number;
 }
 
 export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueStatsResponse {
@@ -838,6 +844,7 @@ export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueSta
     cancelled: json.cancelled ?? 0,
     pending: json.pending ?? 0,
     unfinishedBytes: json.unfinished_bytes ?? 0,
+    startable: json.startable ?? 0,
   };
 }
 

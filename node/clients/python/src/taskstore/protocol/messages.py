@@ -156,6 +156,9 @@ class QueueStats(TypedDict):
     pending: int
     unfinished_bytes: int
     """Total payload size of the unfinished tasks, which the queue's `max_bytes` limits."""
+    startable: int
+    """Available tasks that more workers could start now. It excludes those that a pause, a concurrency
+    limit, a rate limit or the order of their group holds back. Scale workers by this count."""
 
 
 @dataclass(slots=True, kw_only=True)

@@ -1,0 +1,50 @@
+//! Chooses the template of a new pod. While a release waits for its canary, every other pod gets the last template that
+//! worked, as the old ReplicaSet of a Deployment would give it.
+
+use std::borrow::Cow;
+
+use crds::{MemberId, TaskStoreCluster};
+
+use super::spec_hash;
+use crate::world::{Observed, digest, recorded};
+
+/// Hashes all that a member's pod is made from, so that any fix ends the wait for a canary.
+pub fn revision(cluster: &TaskStoreCluster) -> String {
+    let spec = &cluster.spec;
+    let mut inputs = serde_json::json!([
+        spec_hash::hash(spec),
+        spec.template,
+        spec.image,
+        spec.restarted_at
+    ]);
+    inputs.sort_all_objects();
+    digest(&inputs)
+}
+
+/// Returns the member whose updated pod the release waits for.
+pub fn canary(cluster: &TaskStoreCluster) -> Option<MemberId> {
+    let canary = recorded(cluster).release.as_ref()?.canary.as_ref()?;
+    (canary.revision == revision(cluster)).then_some(canary.member)
+}
+
+/// Whether this member's pod must not get the spec's template yet.
+pub fn holds_back(cluster: &TaskStoreCluster, member: MemberId) -> bool {
+    canary(cluster).is_some_and(|canary| canary != member)
+}
+
+/// Returns the cluster to render a pod from. `member` is `None` for the app pods.
+pub fn for_new_pod<'a>(
+    cluster: &'a TaskStoreCluster,
+    observed: &Observed,
+    member: Option<MemberId>,
+) -> Cow<'a, TaskStoreCluster> {
+    let mut released = Cow::Borrowed(cluster);
+    let working = observed
+        .templates
+        .as_ref()
+        .and_then(|it| it.working.as_ref());
+    if working.is_some() && canary(cluster).is_some_and(|canary| Some(canary) != member) {
+        released.to_mut().spec.template = working.cloned();
+    }
+    released
+}
