@@ -107,7 +107,7 @@ enum Command {
 enum Rollout {
     /// Wait until all pods run the current spec and are Ready. Fails if the rollout stalls.
     ///
-    /// Needs `get`, `list` and `watch` on the cluster.
+    /// Needs `get` on the cluster.
     Status {
         cluster: String,
         /// How long to wait, such as `5m`. Default: no limit.

@@ -163,7 +163,8 @@ described_enum! {
             "waiting for old pods to terminate: {}", names.list(members),
         ));
 
-        AppPodsGone => wait(Reason::Hibernating, "waiting for the app pods to terminate, before the members stop".to_owned());
+        AppPodsGone =>
+            wait(Reason::Hibernating, "waiting for the app pods to terminate, before the members stop".to_owned());
 
         PodsStarting(members: Vec<MemberId>, problem: Option<String>) => {
             let problem = problem.as_ref().map_or(String::new(), |problem| format!(": {problem}"));

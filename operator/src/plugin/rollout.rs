@@ -1,15 +1,11 @@
 //! Implements `kubectl taskstore rollout`: waits for a release, or returns to the last template that worked.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use crds::conditions::{State, get, is_true};
 use crds::{ConditionType, Reason, TaskStoreCluster};
-use futures::TryStreamExt;
 use kube::api::{Patch, PatchParams};
-use kube::runtime::WatchStreamExt;
-use kube::runtime::watcher::watch_object;
 use serde_json::json;
 
 use super::Session;
@@ -18,6 +14,7 @@ use crate::world::{recorded, uid};
 
 /// Flux reverts fields whose manager's name starts with `kubectl`.
 const FIELD_MANAGER: &str = "taskstore-rollout";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Progress {
@@ -68,16 +65,15 @@ pub fn progress(cluster: &TaskStoreCluster) -> Progress {
 /// Prints each step, and fails if the release stalls or takes longer than `timeout`.
 pub async fn status(session: &Session, timeout: Option<Duration>) -> Result<String> {
     let (name, mut last) = (session.full_name(), String::new());
+    let clusters = session.api::<TaskStoreCluster>();
     let watch = async {
-        let mut changes =
-            pin!(watch_object(session.api::<TaskStoreCluster>(), session.name()).default_backoff());
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
         loop {
-            let cluster = match changes.try_next().await {
-                Ok(found) => found
-                    .flatten()
-                    .filter(|it| uid(it) == uid(&session.cluster)),
+            ticks.tick().await;
+            let cluster = match clusters.get_opt(session.name()).await {
+                Ok(found) => found.filter(|it| uid(it) == uid(&session.cluster)),
                 Err(error) => {
-                    eprintln!("warning: cannot watch {name}; retrying: {error}");
+                    eprintln!("warning: cannot get {name}; retrying: {error}");
                     continue;
                 }
             };

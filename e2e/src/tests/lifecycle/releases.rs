@@ -24,6 +24,7 @@ pub async fn under_pressure(test: TestContext) -> Result<()> {
     let (fix, plugin) = (images::again(&first).await?, Plugin::of(&test).await?);
     let (store, template) =
         created(&test, |spec| spec["replacement"] = json!({"after": "1h"})).await?;
+    test.cluster.load(&fix.archive).await?;
     let rollout = async |verb: &str| plugin.run(&["rollout", verb, mailer::NAME]).await;
     let rolled_out = async || {
         plugin

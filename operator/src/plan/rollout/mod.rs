@@ -11,8 +11,8 @@
 //! A running pod on a node that the spec excludes is left to `migration`.
 //!
 //! In sidecar mode, app images are also updated one pod at a time, without restarting the member. As in a Deployment,
-//! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A member that is
-//! down neither gets new app images nor holds them up.
+//! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A member that
+//! is down neither gets new app images nor holds them up.
 
 mod memory_limit;
 
