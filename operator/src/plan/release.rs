@@ -81,10 +81,10 @@ fn is_ready_everywhere(draft: &mut Draft<'_>) -> bool {
     let is_ready = |voter| {
         absent.contains(&voter) || observed.present_pod(voter).is_some_and(Pod::is_endpoint)
     };
-    let app_pods = observed.app_pods.deployment().map(|it| it.pods);
+    let app_pods = observed.app_pods.deployment();
     draft.serving().is_some()
         && draft.voters().into_iter().all(is_ready)
-        && app_pods.is_none_or(|it| it.ready_replicas >= it.replicas)
+        && app_pods.is_none_or(|it| it.pods.ready_replicas >= it.desired)
 }
 
 fn next_canary(draft: &Draft<'_>) -> Option<MemberId> {

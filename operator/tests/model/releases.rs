@@ -51,6 +51,19 @@ fn a_release_ends_at_a_full_quota() {
 }
 
 #[test]
+fn a_release_is_complete_only_once_the_last_app_pod_has_its_successor() {
+    let mut world = settled(5);
+    world.app.pods.pop();
+    world.app.quota = Some(1);
+    world.set_template("app:2", "work");
+    world.run();
+    assert!(matches!(rollout(&world), Progress::Waiting(_)));
+    world.app.quota = None;
+    world.run();
+    assert_eq!(rollout(&world), Progress::Complete);
+}
+
+#[test]
 fn the_strategy_applies_at_once_and_restarts_nothing() {
     let mut world = settled(8);
     let deployment = |world: &World| json!(world.app.deployment)["spec"].take();
