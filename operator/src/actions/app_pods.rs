@@ -1,5 +1,7 @@
 //! Actions on the Deployment of the app pods, and on the history of their template.
 
+use jiff::Timestamp;
+
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
 
@@ -20,6 +22,10 @@ described_enum! {
         /// Writes the whole Deployment.
         Update { adds_token: bool, version: String } =>
             ActionInfo::new("UpdateAppPods", "update the app pods", CONDITIONAL);
+
+        /// Kubernetes copies the annotation to the ReplicaSet, which then tries again at once.
+        Retry { at: Timestamp, version: String } =>
+            ActionInfo::new("RetryAppPods", "retry the app pods that were rejected", CONDITIONAL).log_only();
 
         Adopt { version: String } =>
             ActionInfo::new("AdoptAppPods", "own the Deployment of the app pods", CONDITIONAL).log_only();

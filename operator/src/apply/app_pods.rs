@@ -46,6 +46,11 @@ pub async fn act(scope: &Scope<'_>, action: &AppPodsAction) -> Result {
             )
             .await
         }
+        AppPodsAction::Retry { at, version } => {
+            let change =
+                json!({"metadata": {"annotations": {app_pods::RETRIED_AT: at.to_string()}}});
+            patch::<Deployment>(scope, "annotate Deployment", name, version, change).await
+        }
         AppPodsAction::Adopt { version } => {
             let change = json!({"metadata": {"ownerReferences": [resources::owner(cluster)]}});
             patch::<Deployment>(scope, "set owner reference", name, version, change).await

@@ -23,6 +23,7 @@ use crate::world::{
 
 /// No watch reports a granted permission, a changed policy or the deletion of a foreign Deployment.
 pub const RETRY_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
+const REJECTED_POD_RETRY: SignedDuration = SignedDuration::from_secs(5);
 
 pub fn plan(draft: &mut Draft<'_>) {
     let found = &draft.observed.app_pods;
@@ -85,6 +86,11 @@ fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
         draft.act(AppPodsAction::Scale { count, version });
     } else if found.owner == Owner::Nobody {
         draft.act(AppPodsAction::Adopt { version });
+    } else if is_retry_due(draft, found) {
+        draft.act(AppPodsAction::Retry {
+            at: draft.now,
+            version,
+        });
     }
     draft.plan.app_pods = match found {
         _ if is_outdated => Some(AppPodsState::AfterMembers),
@@ -96,6 +102,18 @@ fn maintain(draft: &mut Draft<'_>, found: &Deployment, count: i32) {
         } => Some(AppPodsState::Updating),
         _ => None,
     };
+}
+
+/// At a full quota, each new pod is rejected until an old one has terminated. A ReplicaSet does not notice when that
+/// has happened, and backs off for up to 16 minutes.
+fn is_retry_due(draft: &mut Draft<'_>, found: &Deployment) -> bool {
+    draft.recorded.release.is_some()
+        && found.failure.is_some()
+        && found.pods.replicas < found.desired
+        && !found.is_overdue
+        && found
+            .retried_at
+            .is_none_or(|at| draft.is_due_at(at + REJECTED_POD_RETRY))
 }
 
 /// Whether the members have tried the spec as far as they can.

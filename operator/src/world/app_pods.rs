@@ -54,6 +54,7 @@ pub struct Deployment {
     pub is_overdue: bool,
     /// Why Kubernetes cannot create pods.
     pub failure: Option<String>,
+    pub retried_at: Option<Timestamp>,
 }
 
 impl Deployment {

@@ -58,6 +58,8 @@ fn a_release_is_complete_only_once_the_last_app_pod_has_its_successor() {
     world.set_template("app:2", "work");
     world.run();
     assert!(matches!(rollout(&world), Progress::Waiting(_)));
+    world.tick(5);
+    assert_eq!(world.run(), ["retry the app pods that were rejected"]);
     world.app.quota = None;
     world.run();
     assert_eq!(rollout(&world), Progress::Complete);

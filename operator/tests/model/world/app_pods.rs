@@ -101,6 +101,12 @@ impl World {
                     (Some(*count), Some(resources::app_pods::strategy(cluster)));
                 found
             }
+            AppPodsAction::Retry { at: now, version } => {
+                let mut found = at(version)?;
+                let annotations = found.metadata.annotations.get_or_insert_default();
+                annotations.insert(resources::app_pods::RETRIED_AT.into(), now.to_string());
+                found
+            }
             AppPodsAction::Adopt { version } => {
                 let mut found = at(version)?;
                 found.metadata.owner_references = Some(vec![resources::owner(cluster)]);
