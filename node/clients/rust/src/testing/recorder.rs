@@ -131,32 +131,39 @@ impl Recording {
                 );
                 Ok(self.queue(set.namespace, set.queue))
             }
-            v1::SetGroupRequest::PATH => {
-                let v1::SetGroupRequest {
-                    group,
-                    settings: limits,
-                    ..
-                } = message(request);
-                Ok(v1::Group {
-                    group,
-                    settings: limits,
-                    ..Default::default()
+            v1::UpdateQueueRequest::PATH => {
+                let update: v1::UpdateQueueRequest = message(request);
+                if !update.reset.is_empty() {
+                    return Err(unsupported("resetting a setting"));
                 }
-                .encode_to_vec())
+                let key = (update.namespace.clone(), update.queue.clone());
+                let settings = self.settings.entry(key).or_default();
+                // Of two concatenated messages, the second overrides the fields that it has set.
+                let both = [*settings, update.settings.unwrap_or_default()];
+                *settings = message(&both.map(|it| it.encode_to_vec()).concat());
+                Ok(self.queue(update.namespace, update.queue))
+            }
+            v1::SetGroupRequest::PATH => {
+                let set: v1::SetGroupRequest = message(request);
+                Ok(group(set.group, set.settings))
+            }
+            v1::UpdateGroupRequest::PATH => {
+                let update: v1::UpdateGroupRequest = message(request);
+                Ok(group(update.group, update.settings))
             }
             _ => Err(unsupported(path)),
         }
     }
 
     fn queue(&self, namespace: String, queue: String) -> Vec<u8> {
-        let rules = self
+        let settings = self
             .settings
             .get(&(namespace.clone(), queue.clone()))
             .copied();
         v1::Queue {
             namespace,
             queue,
-            settings: rules,
+            settings,
             ..Default::default()
         }
         .encode_to_vec()
@@ -299,6 +306,15 @@ impl Recording {
 
 fn is_finished(task: &v1::Task) -> bool {
     matches!(task.state(), Completed | Discarded | Cancelled)
+}
+
+fn group(group: String, settings: Option<v1::GroupSettings>) -> Vec<u8> {
+    v1::Group {
+        group,
+        settings,
+        ..Default::default()
+    }
+    .encode_to_vec()
 }
 
 fn unsupported(what: &str) -> Status {
