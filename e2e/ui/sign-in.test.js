@@ -158,7 +158,7 @@ for (const [proxy, namespace] of [
       await page.getByText(`"task ${id}"`).waitFor();
       for (const name of ["Cancel", "Retry"]) await click(name);
       // A delete that is confirmed before the retry has taken effect asks again.
-      await page.getByText("Waiting for a worker.").waitFor();
+      await page.getByRole("button", { name: "Cancel", exact: true }).click({ trial: true });
       for (const name of ["Delete", "Delete the task"]) await click(name);
       await page.waitForURL(/#\/queues/);
     }
