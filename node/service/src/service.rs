@@ -313,7 +313,7 @@ impl Service {
                 Box::pin(ready(Ok(Response::Time { unix_ms })))
             }
             (Request::GetBudgets, _) => {
-                let budgets = self.leader.capacity.own_budgets();
+                let budgets = self.leader.capacity.own_budgets(&self.leader.state);
                 Box::pin(ready(Ok(Response::Budgets(budgets))))
             }
             (Request::GetPayloads(seqs), _) => Box::pin(async move {

@@ -21,12 +21,13 @@ pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resour
         // which must not lower the budget and evict the whole store's history.
         largest_bytes = volume_bytes(&data_dir).ok()?.max(largest_bytes);
         let granted_bytes = match &size_file {
-            Some(path) => read_size(path)?,
-            None => u64::MAX,
+            Some(path) => Some(read_size(path)?),
+            None => None,
         };
         Some(Resources {
             memory_limit_bytes: memory_limit_bytes(),
-            volume_bytes: largest_bytes.min(granted_bytes),
+            volume_bytes: largest_bytes,
+            granted_bytes,
             log_bytes,
         })
     }

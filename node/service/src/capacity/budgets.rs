@@ -64,7 +64,7 @@ async fn query_voters(leader: &Leader) -> Vec<Report> {
         .voter_ids()
         .map(async |id: MemberId| {
             if id == metrics.id {
-                return (id.0, leader.capacity.own_budgets());
+                return (id.0, leader.capacity.own_budgets(&leader.state));
             }
             match query_member(consensus, &leader.peers, id, Request::GetBudgets, until).await {
                 Some(Response::Budgets(budgets)) => (id.0, budgets),

@@ -3,7 +3,7 @@
 use taskstore_proto::v1::{self, QueueSettings};
 
 use super::*;
-use crate::commands::{Effect, ReportProgress};
+use crate::commands::{ConfigureQueue, Effect, ReportProgress, SettingsChange};
 use crate::model::{CreateEffect, QueueLimit, TaskState, WritePart, WriteRejection};
 use crate::testing::records::{is_at, put};
 
@@ -243,6 +243,24 @@ fn the_age_of_a_queue_ignores_tasks_that_are_blocked_in_their_fifo_group() {
     queue.world.pass(700);
     assert_eq!(queue.stats().oldest_available_ms, 700, "since a is due");
     assert_eq!(queue.stats().startable, 1);
+}
+
+#[test]
+fn tasks_behind_a_pause_or_a_concurrency_limit_are_not_startable() {
+    let mut queue = Queue::with(QueueSettings {
+        max_concurrency: 2,
+        ..Default::default()
+    });
+    for id in ["a", "b", "c"] {
+        queue.create(id, plain());
+    }
+    assert_eq!((queue.stats().available, queue.stats().startable), (3, 2));
+    queue.world.one(Command::ConfigureQueue(ConfigureQueue {
+        namespace: name("ns"),
+        queue: name("q"),
+        change: SettingsChange::Paused(true),
+    }));
+    assert_eq!((queue.stats().available, queue.stats().startable), (3, 0));
 }
 
 #[test]
