@@ -113,6 +113,8 @@ pub mod annotation {
     pub const TEMPLATE_GENERATION: &str = "taskstore.dev/template-generation";
     /// `true` on that Deployment if the pods that its last rolling update replaces have no valid token.
     pub const ADDS_TOKEN: &str = "taskstore.dev/adds-token";
+    /// On that Deployment: when the operator last had it retry its rejected pods.
+    pub const RETRIED_AT: &str = "taskstore.dev/retried-at";
     /// `true` on the client Service while the operator, and not a user, has set `publishNotReadyAddresses`.
     pub const PUBLISHES_UNREADY: &str = "taskstore.dev/publishes-unready";
     /// On a pod: lets the cluster autoscaler evict it. Otherwise it never removes a node that runs a pod of an unknown

@@ -1,6 +1,6 @@
 //! Writes the Deployment of the app pods.
 
-use crds::names;
+use crds::names::{self, annotation};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::DeleteParams;
 use serde_json::json;
@@ -17,7 +17,7 @@ pub async fn act(scope: &Scope<'_>, action: &AppPodsAction) -> Result {
     match action {
         AppPodsAction::Create => {
             let context = "create Deployment";
-            let released = release::for_new_pod(cluster, scope.observed, None);
+            let released = release::for_app_pods(cluster, scope.observed);
             let wanted = app_pods::build(&released, 1, false).ok_or(Error::Stale { context })?;
             create(scope, context, &wanted).await
         }
@@ -48,7 +48,7 @@ pub async fn act(scope: &Scope<'_>, action: &AppPodsAction) -> Result {
         }
         AppPodsAction::Retry { at, version } => {
             let change =
-                json!({"metadata": {"annotations": {app_pods::RETRIED_AT: at.to_string()}}});
+                json!({"metadata": {"annotations": {annotation::RETRIED_AT: at.to_string()}}});
             patch::<Deployment>(scope, "annotate Deployment", name, version, change).await
         }
         AppPodsAction::Adopt { version } => {

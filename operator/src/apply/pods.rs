@@ -1,6 +1,5 @@
 //! Creates, changes and deletes the members' pods.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crds::names::{self, annotation, label};
@@ -43,12 +42,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 placement: Placement::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::member_image(scope.cluster, scope.observed, *member, *start);
-            let released = match start {
-                StartMode::Serve => {
-                    release::for_new_pod(scope.cluster, scope.observed, Some(*member))
-                }
-                _ => Cow::Borrowed(scope.cluster),
-            };
+            let released = release::for_member(scope.cluster, scope.observed, *member, *start);
             let sized = sizes::for_member(&released, *member, scope.observed.volume_of(*member));
             let pod = pod::build(&sized, &identity, image, *start, *is_voter);
             create_for_member(scope, context, &pod, (*member, Resource::Memory)).await

@@ -80,7 +80,7 @@ pub fn read(found: &apps::Deployment, cluster: &TaskStoreCluster) -> AppPods {
         adds_token: annotation_of(meta, annotation::ADDS_TOKEN) == Some(label::TRUE),
         is_updating: !is_seen || status.updated_replicas.unwrap_or(0) < pods.replicas,
         is_overdue: is_seen && progress == Some("ProgressDeadlineExceeded"),
-        retried_at: annotation_of(meta, app_pods::RETRIED_AT).and_then(|it| it.parse().ok()),
+        retried_at: annotation_of(meta, annotation::RETRIED_AT).and_then(|it| it.parse().ok()),
         failure: failure.and_then(|it| it.message.clone()),
     }))
 }

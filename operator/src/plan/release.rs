@@ -6,6 +6,7 @@
 use crds::MemberId;
 use crds::job::Job;
 use crds::release::{Canary, Release};
+use jiff::SignedDuration;
 
 use super::draft::Draft;
 use super::maintenance::hibernation::is_hibernated;
@@ -13,6 +14,9 @@ use super::pod_diff::outdated;
 use crate::actions::AppPodsAction;
 use crate::resources::release::{canary, revision};
 use crate::world::{CONFIRMATION_TIME, Lifecycle, Pod, PodProblem};
+
+/// Secrets are not watched, so this is when a reconcile sees the recorded template, or writes it again.
+const KEEP_POLL: SignedDuration = SignedDuration::from_secs(1);
 
 /// Runs after `app_pods`, whose state it reads.
 pub fn plan(draft: &mut Draft<'_>) {
@@ -30,8 +34,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let is_running = is_updating(draft) || (was_running && !is_ready_everywhere(draft));
     if is_new && !is_running {
         draft.act(AppPodsAction::KeepTemplate);
-        // Secrets are not watched.
-        draft.wake_at(draft.now);
+        draft.wake_at(draft.now + KEEP_POLL);
     }
     let canary = next_canary(draft).filter(|_| is_new && templates.working.is_some());
     let canary = canary.map(|member| Canary {

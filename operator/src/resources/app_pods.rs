@@ -14,9 +14,6 @@ use super::template::template;
 use super::{add_metadata, labels, manifest, metadata, sidecar, string_map};
 use crate::world::{cluster_name, digest, namespace};
 
-/// On the Deployment: when the operator last had it retry its rejected pods.
-pub const RETRIED_AT: &str = "taskstore.dev/retried-at";
-
 /// Returns `None` without `spec.members`. `generation` is the one that the Deployment has once this is written.
 pub fn build(cluster: &TaskStoreCluster, generation: i64, adds_token: bool) -> Option<Deployment> {
     let (name, spec) = (cluster_name(cluster), &cluster.spec);

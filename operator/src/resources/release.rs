@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use crds::{MemberId, TaskStoreCluster};
 
 use super::spec_hash;
-use crate::world::{Observed, digest, recorded};
+use crate::world::{Observed, StartMode, digest, recorded};
 
 /// Hashes all that a member's pod is made from, so that any fix ends the wait for a canary.
 pub fn revision(cluster: &TaskStoreCluster) -> String {
@@ -32,19 +32,33 @@ pub fn holds_back(cluster: &TaskStoreCluster, member: MemberId) -> bool {
     canary(cluster).is_some_and(|canary| canary != member)
 }
 
-/// Returns the cluster to render a pod from. `member` is `None` for the app pods.
-pub fn for_new_pod<'a>(
+/// Returns the cluster to render a member's pod from.
+pub fn for_member<'a>(
     cluster: &'a TaskStoreCluster,
     observed: &Observed,
-    member: Option<MemberId>,
+    member: MemberId,
+    start: StartMode,
+) -> Cow<'a, TaskStoreCluster> {
+    let is_held_back = start == StartMode::Serve && holds_back(cluster, member);
+    with_working_template(cluster, observed, is_held_back)
+}
+
+pub fn for_app_pods<'a>(
+    cluster: &'a TaskStoreCluster,
+    observed: &Observed,
+) -> Cow<'a, TaskStoreCluster> {
+    with_working_template(cluster, observed, canary(cluster).is_some())
+}
+
+fn with_working_template<'a>(
+    cluster: &'a TaskStoreCluster,
+    observed: &Observed,
+    is_held_back: bool,
 ) -> Cow<'a, TaskStoreCluster> {
     let mut released = Cow::Borrowed(cluster);
-    let working = observed
-        .templates
-        .as_ref()
-        .and_then(|it| it.working.as_ref());
-    if working.is_some() && canary(cluster).is_some_and(|canary| Some(canary) != member) {
-        released.to_mut().spec.template = working.cloned();
+    let templates = observed.templates.as_ref().filter(|_| is_held_back);
+    if let Some(working) = templates.and_then(|it| it.working.as_ref()) {
+        released.to_mut().spec.template = Some(working.clone());
     }
     released
 }

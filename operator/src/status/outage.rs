@@ -226,7 +226,7 @@ fn stopped(view: &View<'_>, voters: &BTreeSet<MemberId>) -> String {
     } else if let Some(members) = those(&is_stopped) {
         format!("get the pods of {members} running; see the Progressing condition")
     } else if let Some(members) = those(&is_silent) {
-        format!("bring back the nodes or network of {members}, which the operator cannot reach")
+        format!("if the operator cannot reach {members} shortly, bring back their nodes or network")
     } else if let Some(members) = those(&is_lost) {
         format!(
             "the volumes of {members} are lost; if the others elect no leader, force a recovery as soon as \

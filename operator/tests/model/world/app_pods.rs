@@ -83,7 +83,7 @@ impl World {
         let build = |cluster, adds_token| {
             resources::app_pods::build(cluster, generation, adds_token).unwrap()
         };
-        let released = resources::release::for_new_pod(cluster, &self.observe(), None);
+        let released = resources::release::for_app_pods(cluster, &self.observe());
         let mut next = match action {
             AppPodsAction::Create if found.is_some() => return Ok(()),
             AppPodsAction::Create => build(&*released, false),
@@ -104,7 +104,7 @@ impl World {
             AppPodsAction::Retry { at: now, version } => {
                 let mut found = at(version)?;
                 let annotations = found.metadata.annotations.get_or_insert_default();
-                annotations.insert(resources::app_pods::RETRIED_AT.into(), now.to_string());
+                annotations.insert(crds::names::annotation::RETRIED_AT.into(), now.to_string());
                 found
             }
             AppPodsAction::Adopt { version } => {

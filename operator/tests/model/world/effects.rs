@@ -676,10 +676,7 @@ impl World {
         };
         assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
         let image = resources::pod::member_image(cluster, observed, member, start);
-        let released = match start {
-            StartMode::Serve => resources::release::for_new_pod(cluster, observed, Some(member)),
-            _ => std::borrow::Cow::Borrowed(cluster),
-        };
+        let released = resources::release::for_member(cluster, observed, member, start);
         let cluster = &*sizes::for_member(&released, member, observed.volume_of(member));
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);
