@@ -60,6 +60,8 @@ projects! {
         [("metrics-server", "./cmd/metrics-server")], "";
     CERT_MANAGER "cert-manager" "github.com/cert-manager/cert-manager@v1.21.3"
         [("cert-manager", OWN_MAIN)], "deploy/crds/cert-manager.io_*";
+    KUBE_ROUTER "kube-router" "github.com/cloudnativelabs/kube-router/v2@v2.12.1"
+        [("kube-router", "./cmd/kube-router")], "";
     PROMETHEUS_OPERATOR "prometheus-operator" "github.com/prometheus-operator/prometheus-operator@v0.95.2"
         [], "example/prometheus-operator-crd/*monitors.yaml example/prometheus-operator-crd/*rules.yaml";
 }

@@ -15,8 +15,8 @@ use tokio::sync::OnceCell;
 /// Selects the Kubernetes version. The default is the packaged one, if available.
 const CHOICE: &str = "TASKSTORE_KUBERNETES";
 const PACKAGED: &str = "1.34";
-const BUILT: &str = "1.35";
-const BUILT_EXACTLY: &str = "v1.35.4";
+const BUILT: &str = "1.38";
+const BUILT_EXACTLY: &str = "v1.38.0";
 
 const PACKAGES: [&str; 6] = [
     "kubernetes-server=1.34.3",

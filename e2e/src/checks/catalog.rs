@@ -135,7 +135,7 @@ pub fn checks() -> Vec<Check> {
             "release" [Root, Time, Docs] "a release, pushed to a registry on loopback and pulled again; its binaries on another distribution" => |_| release();
             "e2e" [Root, Docs] "end-to-end tests on a real Kubernetes cluster" => |coverage| e2e(&[], Coverage::seed(coverage), 3);
             "monitoring" [Root, Time] "a real Prometheus evaluates the dashboards, and alerts on real faults" => |_| e2e(&["monitoring"], None, 1);
-            "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, metrics-server, cert-manager and Prometheus CRDs" => |_| ecosystem();
+            "ecosystem" [Root, Time, Docs] "the manual with real Argo CD, Flux, Velero, KEDA, metrics-server, cert-manager, kube-router and Prometheus CRDs" => |_| ecosystem();
         }
     }
 }
@@ -284,7 +284,11 @@ async fn operator_scenario() -> Result<()> {
     let arguments = ["--clusters", "20", "--case", "create-3"]
         .map(String::from)
         .to_vec();
-    operator::main(&operator::Selection { arguments }).await
+    operator::main(&operator::Selection {
+        arguments,
+        optimized: false,
+    })
+    .await
 }
 
 async fn ecosystem() -> Result<()> {

@@ -152,6 +152,7 @@ pub fn all() -> Vec<TestCase> {
         Product QuietCluster "operator-frozen" => operator::frozen::operator;
         Ecosystem QuietCluster "ecosystem-install-by-argo-cd" => ecosystem::gitops::argo_cd_installs;
         Ecosystem QuietCluster "ecosystem-install-by-flux" => ecosystem::gitops::flux_installs;
+        Ecosystem QuietCluster "ecosystem-network-policy" => ecosystem::network_policy::is_enforced;
         // A cluster has room for only one KEDA.
         Ecosystem QuietCluster "ecosystem-app-pods-on-backlog" => ecosystem::app_pods::deployed_by_argo_cd;
         Ecosystem QuietCluster "monitoring"                => monitoring::alerts_and_dashboards;

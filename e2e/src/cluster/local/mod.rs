@@ -9,7 +9,7 @@ mod frozen;
 mod frozen_volume;
 pub mod layout;
 mod machines;
-mod network;
+pub mod network;
 mod provisioner;
 mod s3;
 mod sysctl;

@@ -106,7 +106,7 @@ pub async fn heal(worker: &Worker) -> Result<()> {
 
 /// Returns a command that runs in a node's network. It does not use `ip netns exec`, which hides the cgroup
 /// mounts.
-fn inside(name: &str, arguments: &[&str]) -> tokio::process::Command {
+pub fn inside(name: &str, arguments: &[&str]) -> tokio::process::Command {
     let net = format!("--net={}", namespace_file(name).display());
     program("nsenter", [&[net.as_str()], arguments].concat())
 }

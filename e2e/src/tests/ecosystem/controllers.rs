@@ -64,6 +64,17 @@ impl Controllers {
         arguments: &str,
         environment: &[(&str, &str)],
     ) -> Result<()> {
+        self.start_on(CONTROL_NAME, binary, arguments, environment)
+    }
+
+    /// Starts a controller in a node's network.
+    pub fn start_on(
+        &mut self,
+        node: &str,
+        binary: impl AsRef<Path>,
+        arguments: &str,
+        environment: &[(&str, &str)],
+    ) -> Result<()> {
         let binary = binary.as_ref();
         let name = binary
             .file_name()
@@ -71,7 +82,7 @@ impl Controllers {
             .context("no binary")?;
         let name = format!("{}-{name}.log", self.running.len());
         let log = fs::File::create(self.dir().join(&name))?;
-        let network = format!("--net={}", namespace_file(CONTROL_NAME).display());
+        let network = format!("--net={}", namespace_file(node).display());
         let script = r#"mount --bind resolv.conf /etc/resolv.conf && exec "$@""#;
         let mut command = program(
             "nsenter",

@@ -10,6 +10,7 @@ pub mod helm;
 pub mod hpa;
 pub mod keda;
 mod manual;
+pub mod network_policy;
 pub mod prometheus;
 mod repository;
 pub mod velero;
