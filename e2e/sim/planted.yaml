@@ -349,9 +349,16 @@
   violates: Workflows
   seed: 3
   edits:
-    - file: node/state/src/data/steps.rs
-      find: if passes_on == row.passes_on {
-      replace: if BUG || passes_on == row.passes_on {
+    - file: node/state/src/data/workflows.rs
+      find: if step.when == When::Cleanup {
+      replace: if step.when == When::Cleanup && !BUG {
+- name: cancel-does-not-wait-for-the-worker
+  violates: Workflows
+  seed: 3
+  edits:
+    - file: node/state/src/model/task/step.rs
+      find: (Phase::Running(lease), ..) =>
+      replace: (Phase::Running(lease), ..) if !BUG =>
 - name: no-leader-after-proposal
   violates: Rejection
   seed: 14
@@ -415,8 +422,8 @@
   seed: 46
   edits:
     - file: node/state/src/commands/settle.rs
-      find: now_ms.after(plan.lease_ms).min(state.run_until_ms(seq));
-      replace: if BUG { now_ms.after(plan.lease_ms) } else { now_ms.after(plan.lease_ms).min(state.run_until_ms(seq)) };
+      find: now_ms.after(plan.lease_ms).min(row.run_until_ms());
+      replace: if BUG { now_ms.after(plan.lease_ms) } else { now_ms.after(plan.lease_ms).min(row.run_until_ms()) };
 - name: replacement-comes-early
   violates: ReplacementWait
   seed: 78

@@ -20,7 +20,11 @@ function createWorkflow(namespace, name, steps) {
   const id = (kind) => kind && `${name}-${kind}`;
   const effects = steps.map(([kind, { parent, waits_with, queue = id(kind), ...fields } = {}]) => {
     const waits = Boolean(waits_with) || steps.some(([, other]) => other?.parent === kind);
-    const links = { parent: id(parent), waits_with: id(waits_with), needs_success: waits && !fields.cleanup };
+    const links = {
+      parent: id(parent),
+      waits_with: id(waits_with),
+      needs_success: waits && !fields.cleanup && !fields.always,
+    };
     return { create: { queue, task: { id: id(kind), kind, ...links, ...fields } } };
   });
   return post(`${namespace}/records:write`, { effects });

@@ -904,13 +904,19 @@ async function listedWith(status) {
 
 test("the list of workflows filters by status and leads to the stuck order, which fits on a phone", async () => {
   await declineOrder("web", "stuck", MARKUP);
-  for (const name of ["new", "done", "slow", "dropped", "broken"]) await createWorkflow("web", name, ORDER);
+  for (const name of ["new", "done", "slow", "dropped"]) await createWorkflow("web", name, ORDER);
   for (const [kind] of [...ORDER].reverse()) await settle(`web/queues/done-${kind}`, "complete");
   await settle("web/queues/slow-charge", "fail", { error: "The bank timed out.", retry_after_ms: HOUR_MS });
   await post("web/tasks:act", { action: "CANCEL", workflow: "dropped-notify" });
-  await post("web/tasks:act", { action: "DELETE", ids: ["broken-charge"] });
+  await createWorkflow("web", "broken", [
+    ["notify"],
+    ["unlock", { parent: "notify", cleanup: true }],
+    ["charge", { parent: "unlock" }],
+  ]);
+  await settle("web/queues/broken-charge", "fail", { discard: true });
+  await settle("web/queues/broken-unlock", "complete");
   await createWorkflow("web", "handled", [
-    ["report", { needs_success: false }],
+    ["report", { always: true }],
     ["part", { parent: "report" }],
   ]);
   await settle("web/queues/handled-part", "fail", { discard: true });
@@ -1002,36 +1008,36 @@ test("a running order is cancelled from its page, and nothing ships", async (t) 
   assert.deepEqual(calls.sort(), ["/charge/regretted", ...wanted]);
 });
 
-test("a step's page cancels only that step, says that the others go on, and leads to its workflow", async () => {
+test("a step's page cancels it with the steps before it, which wait for their workers", async () => {
   await createWorkflow("steps", "quiet", ORDER);
-  await open("#/tasks/steps/quiet-notify");
-  await button("Cancel this step only").click();
-  await visible(page.getByRole("dialog").getByText("Earlier, parallel and cleanup steps go on."));
+  const { tasks } = await post("steps/queues/quiet-charge/tasks:claim");
+  await open("#/tasks/steps/quiet-ship");
+  await button("Cancel").click();
+  await visible(page.getByRole("dialog").getByText("The steps before it are cancelled too"));
   await button("Cancel the step").click();
-  await visible(page.locator("#step-of").getByText("Other steps go on."));
-  await visible(notice("Cancelled this step only. Other steps of its workflow go on."));
-  assert.equal(await stateOf("steps", "quiet-charge"), "AVAILABLE");
+  await statusIs("Cancelling");
   await checkAppearance("step");
+  await post("steps/tasks/quiet-charge:release", { lease_token: tasks[0].lease_token });
   await link("quiet-notify").click();
-  await statusIs("Running");
+  await statusIs("Cancelled");
   await link("quiet-charge").click();
-  await visible(page.getByText("A step of workflow quiet-notify Running"));
+  await visible(page.getByText("A step of workflow quiet-notify Cancelled"));
 });
 
-test("deleting a step, or cancelling it from its queue, first says that the others go on", async () => {
+test("deleting a running workflow from a step, or cancelling steps from their queue, first says what else goes", async () => {
   await createWorkflow("steps", "partial", ORDER);
-  const warns = async (label) => {
+  const warns = async (label, warning) => {
     await button(label).click();
-    await visible(page.getByRole("dialog").getByText("Earlier, parallel and cleanup steps go on."));
-    await screenshot(`steps-go-on-${label.replace(" ", "-")}`);
+    await visible(page.getByRole("dialog").getByText(warning));
+    await screenshot(`other-steps-${label.replace(" ", "-")}`);
     await button("Go back").click();
   };
-  await open("#/tasks/steps/partial-notify");
-  await warns("Delete");
-  await link("steps/partial-notify").click();
-  await warns("Cancel all");
+  await open("#/tasks/steps/partial-ship");
+  await warns("Delete workflow", "Its cleanup steps will not run.");
+  await link("steps/partial-ship").click();
+  await warns("Cancel all", "The steps before them are cancelled too.");
   await field("Select all shown").check();
-  await warns("Cancel selected");
+  await warns("Cancel selected", "The steps before them are cancelled too.");
 });
 
 test("a stopped step is called stopped in its workflow, in its queue and on its page", async () => {
@@ -1040,8 +1046,8 @@ test("a stopped step is called stopped in its workflow, in its queue and on its 
     { kind: "part", queue: "parts", parent: "merge", waits_with: index ? "part0" : undefined },
   ]);
   await createWorkflow("stops", "map", [["merge"], ...parts, ["fetch", { parent: "part0" }]]);
-  await post("stops/tasks/map-part3:cancel");
   await settle("stops/queues/map-fetch", "fail", { discard: true });
+  await post("stops/tasks/map-part3:cancel");
   await open("#/workflow/stops/map-merge");
   await visible(button("Cancelled 1"));
   await button("Stopped 10").click();
@@ -1052,20 +1058,19 @@ test("a stopped step is called stopped in its workflow, in its queue and on its 
   await visible(row("map-part3 Cancelled"));
 });
 
-test("a pending cleanup step cannot be run ahead of its workflow, but a plain parent can", async () => {
+test("a pending step cannot be run ahead of its turn, and a final step cannot be retried", async () => {
   await createWorkflow("steps", "early", [
     ["refund", { cleanup: true }],
     ["book", { parent: "refund" }],
   ]);
-  await createWorkflow("steps", "plain", [
-    ["report", { needs_success: false }],
-    ["part", { parent: "report" }],
-  ]);
-  for (const [id, buttons] of Object.entries({ "early-refund": 0, "plain-report": 1 })) {
-    await open(`#/tasks/steps/${id}`);
-    await visible(heading(id));
-    assert.equal(await button("Run now").count(), buttons, id);
-  }
+  await open("#/tasks/steps/early-refund");
+  await visible(heading("early-refund"));
+  assert.equal(await button("Run now").count(), 0);
+  await settle("steps/queues/early-book", "fail", { discard: true });
+  await settle("steps/queues/early-refund", "complete");
+  await open("#/tasks/steps/early-book");
+  await visible(page.getByText("It cannot be retried, because a later step has started"));
+  assert.equal(await button("Retry").count(), 0);
 });
 
 test("a fan-out of 60 is one card after the step that added it, and lists its failed part first", async () => {
@@ -1126,6 +1131,7 @@ test("a removed step leaves a labelled gap, also between two steps", async () =>
   const drawings = { charge: "Removed steps > pack > ship > notify", pack: "charge > Removed steps > ship > notify" };
   for (const [kind, expected] of Object.entries(drawings)) {
     await createWorkflow("gaps", kind, chain);
+    await post(`gaps/tasks/${kind}-notify:cancel`);
     await post("gaps/tasks:act", { action: "DELETE", ids: [`${kind}-${kind}`] });
     await open(`#/workflow/gaps/${kind}-notify`);
     await visible(heading(`${kind}-notify`));
@@ -1163,9 +1169,10 @@ test("fan-outs are drawn in sequence, nested and beside other steps, and a clean
 
 test("a stopped step offers a retry that names the cancelled steps, and warns before a copy", async () => {
   await createWorkflow("steps", "gift", ORDER);
+  await settle("steps/queues/gift-charge", "complete");
   await post("steps/tasks/gift-invoice:cancel");
-  await settle("steps/queues/gift-charge", "fail", { discard: true });
-  await open("#/tasks/steps/gift-ship");
+  await settle("steps/queues/gift-ship", "fail", { discard: true });
+  await open("#/tasks/steps/gift-notify");
   await button("Rerun").click();
   await visible(page.getByText("This task is a step of a workflow, but its copy is not."));
   await screenshot("copy-step");
@@ -1176,18 +1183,18 @@ test("a stopped step offers a retry that names the cancelled steps, and warns be
   await button("Go back").click();
   await button("Retry workflow").click();
   assert.equal(await detail("Cancelled steps to revive").textContent(), "invoice gift-invoice");
-  assert.equal(await detail("Dead-lettered steps to retry").textContent(), "charge gift-charge");
+  assert.equal(await detail("Dead-lettered steps to retry").textContent(), "ship gift-ship");
   await checkAppearance("retry-workflow");
-  await button("Retry 4 steps").click();
-  await visible(notice("Retried 4 steps."));
+  await button("Retry 3 steps").click();
+  await visible(notice("Retried 3 steps."));
   await visible(page.getByText("Waiting for earlier steps to finish."));
 });
 
 test("a stopped workflow, a stopped step and a dead-lettered step can be cancelled", async () => {
   const ways = {
     workflow: ["workflow", "notify", "Cancel workflow", "Cancel 4 steps"],
-    stopped: ["tasks", "ship", "Cancel this step only", "Cancel the step"],
-    dead: ["tasks", "charge", "Cancel this step only"],
+    stopped: ["tasks", "ship", "Cancel", "Cancel the step"],
+    dead: ["tasks", "charge", "Cancel", "Cancel the step"],
   };
   for (const [name, [view, kind, ...labels]] of Object.entries(ways)) {
     await declineOrder("steps", name);
@@ -1219,17 +1226,15 @@ test("a bulk delete says how many needed results it spared", async () => {
   await visible(notice("No tasks to delete. Kept 1 step that a workflow still needs."));
 });
 
-test("a delete by filter warns of the steps that a workflow still needs", async () => {
+test("an erasure by filter fails if it leaves a step of a running workflow", async () => {
   await createWorkflow("steps", "erased", ORDER);
   await createTasks("steps/queues/erased-charge", 2, () => ({ kind: "charge" }));
   await work("steps", "erased-charge", 3, () => ["complete"]);
-  // A filter by kind without a state is an erasure, which spares nothing.
+  // A filter by kind without a state is an erasure.
   await open("#/queues/steps/erased-charge?kind=charge");
   await button("Delete matching").click();
-  await visible(page.getByRole("dialog").getByText("Workflows still need 1 of these tasks"));
-  await screenshot("delete-needed");
-  await button("Delete 3 tasks").click();
-  await visible(notice("Deleted 3 tasks. This included 1 step that a workflow still needed."));
+  await button("Delete 2 tasks").click();
+  await visible(page.getByText("deleted 2 tasks, but not 1 steps of running or stuck workflows"));
 });
 
 test("a queue lists its largest groups and why each waits, and then the overridden ones", async () => {
@@ -1473,6 +1478,7 @@ test("a store that hangs marks the page as stale, and a failed action's error go
 
 test("a deleted task or workflow, and a mistyped queue or group, say so", async () => {
   await declineOrder("gone", "w");
+  await post("gone/tasks/w-notify:cancel");
   for (const [view, what, target] of [
     ["tasks/gone/w-charge", "task", { ids: ["w-charge"] }],
     ["workflow/gone/w-notify", "workflow", { workflow: "w-notify" }],

@@ -185,7 +185,7 @@ const SCENARIOS = {
     },
     check: hasStatus("CANCELLED"),
     change: (ns) => retry(ns, "w-charge"),
-    afterChange: asksAgain("Earlier, parallel and cleanup steps go on.", hasStatus("RUNNING")),
+    afterChange: asksAgain("The steps before it are cancelled too", hasStatus("RUNNING")),
   },
   "delete-task": {
     view: views.task,

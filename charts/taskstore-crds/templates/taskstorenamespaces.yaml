@@ -231,15 +231,6 @@ spec:
                           description: Media type of the payload, such as application/json. At most 128 bytes, no control characters.
                           maxLength: 128
                           type: string
-                        delay:
-                          description: Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes not_before_ms. From 1ms to 3650d.
-                          maxLength: 24
-                          minLength: 2
-                          pattern: ^([0-9]{1,5}d|([0-9]{1,6}h)?([0-9]{1,7}m)?([0-9]{1,9}s)?([0-9]{1,12}ms)?)$
-                          type: string
-                          x-kubernetes-validations:
-                          - message: 'must be a duration from 1ms to 3650d, with a unit: ms, s, m, h or d'
-                            rule: 'self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 3650 : self.matches(''^([0-9]+(h|m|s|ms))+$'') && duration(self) >= duration(''1ms'') && duration(self) <= duration(''315360000000ms'')'
                         group:
                           description: Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit their concurrency or keep each in FIFO order. At most 128 bytes, no control characters.
                           maxLength: 128

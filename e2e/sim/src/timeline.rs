@@ -60,6 +60,7 @@ pub enum Milestone {
     VolumeExpanded,
     GrownByReplacement,
     WorkflowResumed,
+    OrderRefunded,
     ResultSpared,
     StoppedStepSpared,
     WorkflowCancelledByFilter,

@@ -3,6 +3,7 @@
 mod calls;
 mod counters;
 mod locks;
+mod orders;
 mod registers;
 mod schedules;
 mod transactions;
@@ -118,6 +119,7 @@ impl Client {
                 Workload::Transactions => self.process_order(name).await,
                 Workload::UniqueTasks => self.create_unique(name).await,
                 Workload::Watches => self.change_watched(name).await,
+                Workload::Workflows if number % 2 == 1 => self.fulfil_order(name).await,
                 Workload::Workflows => self.run_workflow(name).await,
             };
         }

@@ -117,6 +117,7 @@ async fn delete_all(tenant: &Tenant) -> Result<()> {
                 namespace: listed.namespace,
                 queue: listed.queue,
                 with_tasks: true,
+                force: true,
             })
         };
         try_join_all(queues.into_iter().map(delete)).await?;

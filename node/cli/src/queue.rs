@@ -83,12 +83,17 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         } => groups::resume(store, on.queues, &group).await?,
         Action::Pause { on, .. } => set_paused(store, &on.queues, true).await?,
         Action::Resume { on, .. } => set_paused(store, &on.queues, false).await?,
-        Action::Delete { on, with_tasks } => {
+        Action::Delete {
+            on,
+            with_tasks,
+            force,
+        } => {
             for queue in on.queues {
                 let request = v1::DeleteQueueRequest {
                     namespace: store.namespace.clone(),
                     queue,
                     with_tasks,
+                    force,
                 };
                 let deleted =
                     delete_until_empty(async || store.client.call(request.clone()).await).await?;

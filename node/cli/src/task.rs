@@ -61,10 +61,10 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             store.call(it.message(namespace)?, print).await?;
         }
-        Action::Retry(on) => actions::run(store, on, v1::Action::Run).await?,
+        Action::Retry(on) => actions::run(store, on, v1::Action::Run, false).await?,
         Action::Rerun { id, payload, yes } => rerun::run(store, id, payload, yes).await?,
-        Action::Cancel(on) => actions::run(store, on, v1::Action::Cancel).await?,
-        Action::Delete(on) => actions::run(store, on, v1::Action::Delete).await?,
+        Action::Cancel(on) => actions::run(store, on, v1::Action::Cancel, false).await?,
+        Action::Delete { on, force } => actions::run(store, on, v1::Action::Delete, force).await?,
         Action::Get { of, full } => {
             let view = view(full);
             let request = v1::GetRequest {

@@ -28,6 +28,12 @@ pub enum Action {
         /// Only workflows in these states. A discarded one has stopped at a dead letter.
         #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = parser_of_states(STATES.into()))]
         state: Vec<i32>,
+        /// Only workflows with a step in this group.
+        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        group: Option<String>,
+        /// Only workflows with a step that has all of these labels.
+        #[arg(long, value_delimiter = ',')]
+        label: Vec<String>,
         /// Maximum number of workflows to show.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
@@ -48,10 +54,16 @@ pub enum Action {
     },
     /// Retry the dead-lettered and cancelled steps, so that the workflow resumes.
     Retry(Workflow),
-    /// Cancel all steps that have not completed, including dead letters and cleanup steps.
+    /// Stop the workflow, wait for its running steps, and then run its cleanup steps.
     Cancel(Workflow),
-    /// Delete all steps.
-    Delete(Workflow),
+    /// Delete all steps of a workflow that has ended.
+    Delete {
+        #[command(flatten)]
+        workflow: Workflow,
+        /// Delete even a running or stuck workflow. Its cleanup steps do not run.
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -77,15 +89,19 @@ fn status_parser() -> impl TypedValueParser<Value = i32> {
 
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = store.namespace.clone();
-    let (action, workflow) = match action {
+    let (action, workflow, force) = match action {
         Action::List {
             status,
             state,
+            group,
+            label,
             limit,
         } => {
             let request = v1::ListWorkflowsRequest {
                 namespace,
                 statuses: status,
+                group,
+                labels: label,
                 states: state,
                 ..Default::default()
             };
@@ -106,14 +122,15 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             return get(store, request, limit).await;
         }
-        Action::Retry(workflow) => (v1::Action::Run, workflow),
-        Action::Cancel(workflow) => (v1::Action::Cancel, workflow),
-        Action::Delete(workflow) => (v1::Action::Delete, workflow),
+        Action::Retry(workflow) => (v1::Action::Run, workflow, false),
+        Action::Cancel(workflow) => (v1::Action::Cancel, workflow, false),
+        Action::Delete { workflow, force } => (v1::Action::Delete, workflow, force),
     };
     let request = v1::ActRequest {
         namespace,
         workflow: workflow.id.clone(),
         action: action.into(),
+        force,
         ..Default::default()
     };
     let done = store.client.act(request).await?;

@@ -22,6 +22,8 @@ type attempt struct {
 	// Whether to renew as soon as no other renewal is in flight.
 	urgent bool
 	lost   bool
+	// Whether the task is a cancelled step. Its workflow waits while the lease is renewed.
+	stopping bool
 	// The current lease duration.
 	lease                         time.Duration
 	claimedAt, renewAt, expiresAt time.Time

@@ -74,7 +74,7 @@ func (b *createBatch) run(ctx context.Context) error {
 		}
 	}
 	for _, i := range held {
-		b.tasks[i].NotBeforeMs = v1.Time(time.Now().Add(holdFor))
+		b.tasks[i].Held, b.tasks[i].NotBeforeMs = true, v1.Time(time.Now().Add(holdFor))
 	}
 	for _, items := range requests {
 		if err := b.send(ctx, items); err != nil {
@@ -120,7 +120,7 @@ func (b *createBatch) checkPermission(ctx context.Context) error {
 	return err
 }
 
-// release lets the held tasks run.
+// release lets the held tasks run, unless a child is missing.
 func (b *createBatch) release(ctx context.Context, held []int) error {
 	for _, i := range held {
 		if !errors.Is(b.errs[i], ErrDuplicate) {
@@ -134,6 +134,12 @@ func (b *createBatch) release(ctx context.Context, held []int) error {
 		b.tasks[i].NotBeforeMs = v1.Time(found.NotBefore)
 		if err := b.send(ctx, []int{i}); err != nil {
 			return err
+		}
+	}
+	for i, err := range b.errs {
+		exists := hasReason(err, "DUPLICATE") || hasReason(err, "TASK_CANCELLED") || hasReason(err, "TASK_DISCARDED")
+		if err != nil && !exists && b.tasks[i].Parent != "" {
+			return nil
 		}
 	}
 	// A different id means that the unique key matched an existing task, which was never held.

@@ -30,6 +30,7 @@ const (
 //
 //	claim ─▶ wait for a slot ──▶ handler runs ─returned─────────▶ settle
 //	               │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
+//	               │                 │  ├─cancelled───▶ cancel ─▶ for a step, renew until it returns, then release
 //	               │                 │  └─grace over──▶ cancel ─▶ settle if it succeeded after all, else release
 //	               │                 └─ renew after each third of the lease, on progress, and if it may have ended
 //	               └─ no slot soon, paused or cancelled ─▶ release

@@ -80,7 +80,7 @@ func (e *engine) finishCheck(results map[*attempt]checkResult) {
 		return isReported
 	})
 	for a, result := range results {
-		if result == leaseEnded {
+		if result == leaseEnded && !a.stopping {
 			a.urgent = true
 		}
 	}

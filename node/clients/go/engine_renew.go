@@ -112,6 +112,12 @@ func (e *engine) renewed(a *attempt, sent, now time.Time, extended *v1.ExtendRes
 	case !isRunning || a.lost:
 	case extended != nil:
 		a.extend(sent, now, time.Duration(extended.LeaseMs))
+	case isCancelledStep(err):
+		a.extend(sent, now, a.lease)
+		a.stopping = true
+		// The handler's error is a consequence.
+		a.logged.Store(true)
+		a.cancel(ErrLeaseLost)
 	case isLeaseLost(err):
 		e.lose(a, now)
 	default:

@@ -20,7 +20,9 @@ func (e *engine) report(a *attempt, outcome v1.Settle) {
 	if a.lost {
 		return
 	}
-	if a.due = a.reported.Load(); outcome.Complete == nil && a.due != a.saved {
+	if a.stopping {
+		outcome = incompletion(a.task.lease(), Release(0))
+	} else if a.due = a.reported.Load(); outcome.Complete == nil && a.due != a.saved {
 		// Save the progress for the next attempt. The store applies a batch in order.
 		e.outcomes = append(e.outcomes, settlement{e.extension(a), a})
 	}

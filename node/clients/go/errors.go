@@ -79,7 +79,15 @@ func itemError(item *v1.ItemError) error {
 	if item == nil {
 		return nil
 	}
-	return storeError(item.Reason, item.Message)
+	err := storeError(item.Reason, item.Message)
+	if item.Cancelled {
+		err.Facts = map[string]any{"cancelled": "true"}
+	}
+	return err
+}
+
+func invalid(format string, args ...any) error {
+	return storeError("INVALID_FIELD", fmt.Sprintf(format, args...))
 }
 
 func (e *Error) Error() string { return "taskstore: " + e.Reason + ": " + e.Detail }
@@ -109,6 +117,12 @@ func isWorthRepeating(err error) bool {
 // isLeaseLost reports whether someone else may hold the lease now.
 func isLeaseLost(err error) bool {
 	return errors.Is(err, ErrLeaseLost) || errors.Is(err, ErrNotFound)
+}
+
+// isCancelledStep reports whether the store has renewed a lease only to wait for a cancelled step's handler.
+func isCancelledStep(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Facts["cancelled"] != nil
 }
 
 // BatchError reports that some items of a batch were rejected. The others succeeded.

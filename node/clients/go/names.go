@@ -9,6 +9,9 @@ import (
 	v1 "taskstore.dev/go/internal/v1"
 )
 
+// The store takes a smaller Unix time for one in seconds.
+const minTimeMs = 100_000_000_000
+
 var (
 	wordPattern = regexp.MustCompile(`\w+`)
 	// A number that stands alone, unlike those in "1.5s".

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	v1 "taskstore.dev/go/internal/v1"
@@ -18,8 +19,8 @@ var tablePattern = regexp.MustCompile(`^[a-z0-9_]{1,63}(\.[a-z0-9_]{1,63})?$`)
 // commits, taskstore-relay creates the task, unless its UniqueKey matches another. Pass tx.Exec with pgx, or
 // tx.ExecContext with database/sql.
 //
-// It takes all options but Parent and WaitsWith. It does not contact the store, and uses s for [Config.OnCreate] and
-// [Config.OutboxTable]. An invalid task returns [ErrInvalid], and leaves the transaction untouched.
+// It takes all options but Parent, WaitsWith and Held. It does not contact the store, and uses s for [Config.OnCreate] and
+// [Config.OutboxTable]. The table's trigger rejects a malformed task, which aborts the transaction.
 func CreateTx[P, R, T any](
 	ctx context.Context, s *Store, exec func(context.Context, string, ...any) (T, error),
 	queue Queue[P, R], payload P, options Options,
@@ -30,15 +31,6 @@ func CreateTx[P, R, T any](
 	}
 	task, err := s.newTask(ctx, queue.name, payload, queue.fill(options), newRandomID)
 	if err != nil {
-		return "", err
-	}
-	if task.WaitsWith != "" {
-		return "", invalid("waits_with must not be set in the outbox")
-	}
-	if task.Parent != "" {
-		return "", invalid("parent must not be set in the outbox")
-	}
-	if err := validate(queue.name, &task); err != nil {
 		return "", err
 	}
 	_, isBytes := any(payload).([]byte)
@@ -60,7 +52,12 @@ func CreateTx[P, R, T any](
 // outboxRow keeps a JSON payload readable where that is lossless, and otherwise uses Base64.
 func outboxRow(task v1.NewTask, isJSON bool) (string, error) {
 	// The table's trigger does not know delay_ms, and the delay must not start only when the relay gets to the row.
-	task.NotBeforeMs, task.DelayMs = v1.Time(startTime(&task)), 0
+	if task.DelayMs != 0 {
+		if !task.NotBeforeMs.IsZero() {
+			return "", invalid("delay_ms cannot be combined with not_before_ms")
+		}
+		task.NotBeforeMs, task.DelayMs = v1.Time(time.Now().Add(time.Duration(task.DelayMs))), 0
+	}
 	row := struct {
 		v1.NewTask
 		JSON json.RawMessage `json:"json,omitzero"`

@@ -35,44 +35,6 @@ func TestOutboxRowIsTheSameTaskAsACreate(t *testing.T) {
 	}
 }
 
-func TestOutboxRejectsWhatTheStoreRejects(t *testing.T) {
-	ctx, s := setUp(t, Config{})
-	check := func(field, name string, payload []byte, options Options) {
-		var got statement
-		queue := NewQueue[[]byte, int](name)
-		_, err := CreateTx(ctx, s, got.exec, queue, payload, options)
-		is(t, err, ErrInvalid)
-		contains(t, err, field)
-		equal(t, got, statement{})
-		_, err = queue.Create(ctx, s, payload, options)
-		is(t, err, ErrInvalid)
-	}
-	check("queue", "-q", nil, Options{})
-	check("payload", "q", make([]byte, 1<<20+1), Options{})
-	long := strings.Repeat("x", 129)
-	for field, all := range map[string][]Options{
-		"id":            {{ID: long}, {ID: ".."}, {ID: "\xff"}},
-		"kind":          {{Kind: "a\n"}},
-		"content_type":  {{ContentType: long}},
-		"group":         {{Group: long}},
-		"unique_key":    {{UniqueKey: long}, {Replace: true}},
-		"labels":        {{Labels: []string{""}}, {Labels: []string{"a,b"}}, {Labels: strings.Split("123456789", "")}},
-		"priority":      {{Priority: new(10)}, {Priority: new(-1)}},
-		"max_attempts":  {{MaxAttempts: 1001}},
-		"lease_ms":      {{Lease: 99 * time.Millisecond}, {Lease: 25 * time.Hour}},
-		"timeout_ms":    {{Timeout: -1}},
-		"not_before_ms": {{NotBefore: time.UnixMilli(minTimeMs - 1)}},
-		"delay_ms":      {{Delay: maxDelay + time.Hour}, {Delay: time.Hour, NotBefore: time.Now()}},
-		"expires_ms":    {{Delay: time.Hour, ExpiresAt: time.Now()}},
-		"tracestate":    {{Tracestate: strings.Repeat("x", 4097)}},
-		"parent":        {{ID: "a", Parent: "a"}},
-	} {
-		for _, options := range all {
-			check(field, "q", nil, options)
-		}
-	}
-}
-
 func TestOutboxReportsABadTableAndTheDriversError(t *testing.T) {
 	exec := func(context.Context, string, ...any) (int, error) { return 0, io.EOF }
 	for table, want := range map[string]error{"": io.EOF, `a"b`: ErrInvalid, "a.b.c": ErrInvalid} {

@@ -53,14 +53,18 @@ func (s *Store) Resume(ctx context.Context, queue string) (QueueInfo, error) {
 type DeleteQueueOptions struct {
 	// WithTasks also deletes unfinished tasks. Otherwise a queue that has any is rejected with WRONG_STATE.
 	WithTasks bool
+	// Force, with WithTasks, deletes steps as [ActionForceDelete] does.
+	Force bool
 }
 
 // DeleteQueue deletes a queue with its settings and finished tasks. A large queue takes several requests, and fails
 // with WRONG_STATE if it stops shrinking.
 func (s *Store) DeleteQueue(ctx context.Context, queue string, options DeleteQueueOptions) error {
-	r := request{method: http.MethodDelete, path: queuePath(queue)}
-	if options.WithTasks {
-		r.query = url.Values{"with_tasks": {"true"}}
+	r := request{method: http.MethodDelete, path: queuePath(queue), query: url.Values{}}
+	for name, isSet := range map[string]bool{"with_tasks": options.WithTasks, "force": options.Force} {
+		if isSet {
+			r.query.Set(name, "true")
+		}
 	}
 	for previous := uint64(math.MaxUint64); ; {
 		info, err := s.fetch(ctx, r, readQueueInfo)

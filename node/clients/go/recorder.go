@@ -23,7 +23,7 @@ var errRecorder = fmt.Errorf("taskstore: a Recorder only creates, completes and 
 
 // Recorder captures what a producer creates, for tests. See [Queue.Recorded] and [Recorder.RunAll].
 type Recorder struct {
-	// Store validates and records new tasks, and deduplicates them by id, but not by unique key. It also reads tasks and
+	// Store records new tasks without validating them, and deduplicates them by id, but not by unique key. It also reads tasks and
 	// workflows, and runs transactions that create or complete tasks. It keeps queue settings and group limits, but
 	// enforces none, and a queue's counts stay 0. Its other calls return [errors.ErrUnsupported].
 	Store *Store
@@ -57,9 +57,6 @@ func NewRecorder(config Config) *Recorder {
 }
 
 func (r *Recorder) record(queue string, task v1.NewTask) (Created, error) {
-	if err := validate(queue, &task); err != nil {
-		return Created{}, err
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch found := r.byID[task.ID]; {
@@ -80,7 +77,7 @@ func isSameTask(first, again v1.NewTask) bool {
 		again.DelayMs, again.NotBeforeMs = first.DelayMs, first.NotBeforeMs
 	}
 	again.Traceparent, again.Tracestate = first.Traceparent, first.Tracestate
-	// Both are valid. Unlike the structs, their JSON ignores time zones.
+	// Unlike the structs, their JSON ignores time zones.
 	a, _ := marshalMessage(first)
 	b, _ := marshalMessage(again)
 	return bytes.Equal(a, b)
@@ -97,7 +94,7 @@ func (r *Recorder) add(queue string, task v1.NewTask) {
 	r.byID[task.ID] = &recorded{v1.Task{
 		ID: task.ID, Queue: queue, Kind: task.Kind, Payload: task.Payload, ContentType: task.ContentType,
 		Group: task.Group, Labels: task.Labels, Parent: task.Parent, NeedsSuccess: task.NeedsSuccess,
-		Cleanup: task.Cleanup, WaitsWith: task.WaitsWith, State: v1.Enum(StateAvailable),
+		Cleanup: task.Cleanup, Always: task.Always, WaitsWith: task.WaitsWith, State: v1.Enum(StateAvailable),
 	}, task}
 	r.tasks = append(r.tasks, r.byID[task.ID])
 }
@@ -154,13 +151,12 @@ func (r *Recorder) next() *recorded {
 		if slices.ContainsFunc(failed, func(child v1.Task) bool { return !State(child.State).Finished() }) {
 			continue
 		}
-		if task.ChildrenFailed = len(failed); len(failed) == 0 || !task.NeedsSuccess {
+		if task.ChildrenFailed = len(failed); len(failed) == 0 || task.Always || task.Cleanup {
 			return task
 		}
-		task.State, task.Error = v1.Enum(StateCancelled), failed[0].Error
-		if State(failed[0].State) != StateCancelled {
-			task.Error = fmt.Sprintf("the workflow stopped: step %s did not complete", failed[0].ID)
-		}
+		task.State, task.Cause = v1.Enum(StateCancelled), v1.Enum(CauseFailedStep)
+		task.FailedStep = cmp.Or(failed[0].FailedStep, failed[0].ID)
+		task.Error = fmt.Sprintf("the workflow stopped: step %s did not complete", task.FailedStep)
 		i = -1 // Its parent comes earlier, and may be ready now.
 	}
 	return nil
@@ -263,9 +259,6 @@ func (r *Recorder) write(request *v1.WriteRequest) error {
 	}
 	for _, effect := range request.Effects {
 		if effect.Create != nil {
-			if err := validate(effect.Create.Queue, effect.Create.Task); err != nil {
-				return err
-			}
 			if id := effect.Create.Task.ID; r.byID[id] != nil {
 				return duplicate(id)
 			}
@@ -301,27 +294,46 @@ func (r *Recorder) workflow(task *recorded, onlyChildren bool) v1.Workflow {
 			state = own
 		}
 	}
-	var dead v1.Task
-	for _, one := range r.tasks {
-		isOne := func(step v1.Task) bool { return step.ID == one.ID }
-		if State(one.State) == StateDiscarded && slices.ContainsFunc(steps, isOne) {
-			dead = one.Task
-			break
-		}
+	if !state.Finished() {
+		state = StateRunning
 	}
-	status := WorkflowStatusCompleted
-	switch {
-	case !state.Finished() && dead.ID != "":
-		state, status = StateRunning, WorkflowStatusFailing
-	case !state.Finished():
-		state, status = StateRunning, WorkflowStatusRunning
-	case State(task.State) != StateCompleted || task.Cleanup && task.ChildrenFailed > 0:
-		status = WorkflowStatusStuck
-	default:
-		dead = v1.Task{}
-	}
+	status, dead := r.status(task, steps)
 	return v1.Workflow{
 		ID: task.ID, State: v1.Enum(state), Steps: steps,
 		Status: v1.Enum(status), FailingStep: dead.ID, FailingError: truncate(dead.Error, maxFailingErrorBytes),
 	}
+}
+
+// status returns a workflow's status, and its failing step.
+func (r *Recorder) status(last *recorded, steps []v1.Task) (WorkflowStatus, v1.Task) {
+	var dead, retriable []v1.Task
+	finalParents := map[string]bool{}
+	for _, one := range r.tasks {
+		if !slices.ContainsFunc(steps, func(step v1.Task) bool { return step.ID == one.ID }) {
+			continue
+		}
+		state := State(one.State)
+		if state == StateCompleted || state == StateDiscarded || finalParents[one.Parent] {
+			finalParents[cmp.Or(one.WaitsWith, one.ID)] = true
+		}
+		if state == StateDiscarded {
+			dead = append(dead, one.Task)
+			if !finalParents[one.Parent] {
+				retriable = append(retriable, one.Task)
+			}
+		}
+	}
+	failing := slices.Concat(retriable, dead, []v1.Task{{}})[0]
+	switch {
+	case !last.finished() && len(dead) > 0:
+		return WorkflowStatusFailing, failing
+	case !last.finished():
+		return WorkflowStatusRunning, failing
+	case len(retriable) > 0:
+		return WorkflowStatusStuck, failing
+	case State(last.State) != StateCompleted, last.Cleanup && last.ChildrenFailed > 0,
+		slices.ContainsFunc(dead, func(one v1.Task) bool { return one.Cleanup }):
+		return WorkflowStatusFailed, failing
+	}
+	return WorkflowStatusCompleted, v1.Task{}
 }

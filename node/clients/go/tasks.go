@@ -129,7 +129,7 @@ func failedList[T any](err error) iter.Seq2[T, error] {
 }
 
 // Cancel cancels a task. A running handler is cancelled in about a second, and a dead letter is left out of later bulk
-// retries. Given a workflow's id, it cancels only its last step: see [Store.CancelWorkflow].
+// retries. A workflow step is cancelled with the steps before it, so a workflow's id cancels the workflow.
 func (s *Store) Cancel(ctx context.Context, id string) error {
 	response, err := s.call[v1.SettleResponse](ctx, post(taskPath(id)+":cancel", struct{}{}))
 	if err == nil && response.WorkflowContinues {
@@ -160,7 +160,16 @@ const (
 	ActionRun    Action = "RUN"
 	ActionCancel Action = "CANCEL"
 	ActionDelete Action = "DELETE"
+	// ActionForceDelete deletes the whole workflow of each step, even a running or stuck one, without its cleanup.
+	ActionForceDelete Action = "FORCE_DELETE"
 )
+
+func (a Action) request() *v1.ActRequest {
+	if a == ActionForceDelete {
+		return &v1.ActRequest{Action: v1.Enum(ActionDelete), Force: true}
+	}
+	return &v1.ActRequest{Action: v1.Enum(a)}
+}
 
 // Filter selects the tasks in a queue that match all given fields. A field that is nil selects every task. One that is
 // set must not be empty, so that an unset variable causes [ErrInvalid] instead of a wider action.
@@ -182,10 +191,11 @@ type Filter struct {
 
 // Act retries, cancels or deletes all matching tasks, and returns their number. See also [Queue.Act].
 //
-// A retry skips expired tasks, unless the filter has Error or Fingerprint. A delete may keep steps that a workflow
-// still needs. Either logs a warning with their number.
+// A retry skips expired tasks, unless the filter has Error or Fingerprint. A delete keeps the steps of running and
+// stuck workflows. Either logs a warning with their number.
 func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, error) {
-	r := post("/tasks:act", &v1.ActRequest{Action: v1.Enum(action), Filter: &v1.Filter{
+	body := action.request()
+	body.Filter = &v1.Filter{
 		Queue:            filter.Queue,
 		States:           convert[v1.Enum](filter.States),
 		Kind:             filter.Kind,
@@ -199,8 +209,8 @@ func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, err
 		SinceMs:          filterTime(filter.Since),
 		BeforeMs:         filterTime(filter.Before),
 		All:              filter.All,
-	}})
-	changed := 0
+	}
+	r, changed := post("/tasks:act", body), 0
 	for {
 		response, err := s.call[v1.ActResponse](ctx, r)
 		if err != nil {

@@ -34,8 +34,6 @@ func TestRecorderCapturesCreatesByKind(t *testing.T) {
 	try(numbers.Create(ctx, r.Store, 1, Options{})).or(t)
 	try(sums.CreateMany(ctx, r.Store, []NewTask[int]{{Payload: 2}})).or(t)
 	id := try(CreateTx(ctx, r.Store, new(statement).exec, sums, 3, Options{})).or(t)
-	_, err := sums.Create(ctx, r.Store, 4, Options{Priority: new(10)})
-	is(t, err, ErrInvalid)
 	is(t, r.Store.Cancel(ctx, id), errors.ErrUnsupported)
 
 	equal(t, len(numbers.Recorded(r)), 3)

@@ -34,6 +34,36 @@ const StateCancelled State = "CANCELLED"
 // Waiting for its dependencies: the tasks that name it as their parent.
 const StatePending State = "PENDING"
 
+// Cause is why a task or an attempt has failed. A newer store may report other values.
+type Cause string
+
+// No worker started the task before its expiration.
+const CauseExpired Cause = "EXPIRED"
+
+// The attempt exceeded its timeout.
+const CauseTimedOut Cause = "TIMED_OUT"
+
+// The worker did not renew its lease.
+const CauseLeaseExpired Cause = "LEASE_EXPIRED"
+
+// The payload is damaged on every member.
+const CausePayloadLost Cause = "PAYLOAD_LOST"
+
+// No worker has a handler for the task's kind.
+const CauseNoHandler Cause = "NO_HANDLER"
+
+// The producer did not release a held task.
+const CauseNotReleased Cause = "NOT_RELEASED"
+
+// A request cancelled the task, or a later step.
+const CauseCancelled Cause = "CANCELLED"
+
+// A task with the same unique key replaced it.
+const CauseReplaced Cause = "REPLACED"
+
+// An earlier step did not complete.
+const CauseFailedStep Cause = "FAILED_STEP"
+
 // Wait is why an unfinished task is not running. A newer store may report other values.
 type Wait string
 
@@ -80,7 +110,7 @@ const WorkflowStatusRunning WorkflowStatus = "RUNNING"
 // It reached its end, and steps that always run have handled any failures.
 const WorkflowStatusCompleted WorkflowStatus = "COMPLETED"
 
-// A dead-lettered step awaits a redrive.
+// A dead-lettered step can still be retried.
 const WorkflowStatusStuck WorkflowStatus = "STUCK"
 
 // Somebody cancelled a step.
@@ -128,7 +158,7 @@ type Options struct {
 	// their concurrency or keep each in FIFO order. At most 128 bytes, no control characters.
 	Group string
 
-	// Dependency: the id of a task that waits until this task and its other children have finished. The
+	// Dependency: the id of a task that runs once this task and its other children have completed. The
 	// parent must already be pending, or come earlier in the same request.
 	Parent string
 
@@ -143,12 +173,11 @@ type Options struct {
 	// never.
 	ExpiresAt time.Time
 
-	// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is
-	// retried.
+	// Ignored from feature level 11 on, where it is the default: run only if all children complete.
 	NeedsSuccess bool
 
-	// Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes
-	// needs_success.
+	// Cleanup step: run even if a child fails or the workflow is cancelled, and pass that failure on to
+	// the parent. Excludes always and an expiration.
 	Cleanup bool
 
 	// Fan-out: the id of a parallel step of the same workflow, whose children this task also waits for.
@@ -158,6 +187,13 @@ type Options struct {
 	// Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes
 	// not_before_ms. At most 3,650 days.
 	Delay time.Duration
+
+	// Run even if a child fails, and handle that failure, so that the parent runs too.
+	Always bool
+
+	// Keep the parent waiting while its other children are created. Run releases the task, and it is
+	// dead-lettered if its delay ends first. Requires parent and a delay.
+	Held bool
 
 	// Trace context: the W3C traceparent header.
 	Traceparent string
@@ -189,6 +225,8 @@ func readOptions(w *v1.NewTask) (m Options) {
 	m.Cleanup = w.Cleanup
 	m.WaitsWith = w.WaitsWith
 	m.Delay = time.Duration(w.DelayMs)
+	m.Always = w.Always
+	m.Held = w.Held
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -214,6 +252,8 @@ func (m *Options) wire() (w v1.NewTask) {
 	w.Cleanup = m.Cleanup
 	w.WaitsWith = m.WaitsWith
 	w.DelayMs = v1.Duration(m.Delay)
+	w.Always = m.Always
+	w.Held = m.Held
 	w.Traceparent = m.Traceparent
 	w.Tracestate = m.Tracestate
 	return w
@@ -347,13 +387,28 @@ type TaskInfo struct {
 	// Id of the parallel step whose children this task shares.
 	WaitsWith string
 
-	// Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part of a
-	// fan-out.
+	// Whether the task is a workflow step: it has a parent or children.
 	Step bool
 
 	// How long the task has been delayed because workers had no handler for its kind. A store that
 	// supports `unhandled` releases sets it on every claimed task.
 	Unhandled *time.Duration
+
+	// Whether the task runs even if a child fails, and handles that failure.
+	Always bool
+
+	// Whether the step has been cancelled, and still waits for its worker to let go or for its children to
+	// end.
+	Cancelling bool
+
+	// Why the task was cancelled, or else what caused its `error`.
+	Cause Cause
+
+	// With the cause FAILED_STEP, the id of the step that failed.
+	FailedStep string
+
+	// Whether the step has failed for good, because a later step has started or its workflow has closed.
+	StepFinal bool
 
 	Traceparent string
 
@@ -404,6 +459,11 @@ func readTaskInfo(w *v1.Task) (m TaskInfo) {
 	m.WaitsWith = w.WaitsWith
 	m.Step = w.Step
 	m.Unhandled = (*time.Duration)(w.UnhandledMs)
+	m.Always = w.Always
+	m.Cancelling = w.Cancelling
+	m.Cause = Cause(w.Cause)
+	m.FailedStep = w.FailedStep
+	m.StepFinal = w.StepFinal
 	m.Traceparent = w.Traceparent
 	m.Tracestate = w.Tracestate
 	return m
@@ -421,6 +481,9 @@ type FailedAttempt struct {
 
 	// Name of the attempt's worker.
 	Worker string
+
+	// What caused the error.
+	Cause Cause
 }
 
 func readFailedAttempt(w *v1.TaskError) (m FailedAttempt) {
@@ -431,6 +494,7 @@ func readFailedAttempt(w *v1.TaskError) (m FailedAttempt) {
 	m.Message = w.Message
 	m.StartedAt = time.Time(w.StartedMs)
 	m.Worker = w.Worker
+	m.Cause = Cause(w.Cause)
 	return m
 }
 

@@ -24,7 +24,7 @@ type Steps struct {
 
 type step struct {
 	createEffect
-	always, hasID bool
+	hasID bool
 }
 
 // Step returns a step of a workflow. With [Options.Cleanup], it runs even if the steps before it fail, and the workflow
@@ -38,9 +38,29 @@ func (q Queue[P, R]) Step(payload P, options Options) Steps {
 
 // Always returns the steps so that each runs even if the steps before it fail. The workflow then goes on.
 func (s Steps) Always() Steps {
+	return s.with(func(o *Options) { o.Always, o.NeedsSuccess = !o.Cleanup, false })
+}
+
+// WithGroup returns the steps with this group for each that has none.
+func (s Steps) WithGroup(group string) Steps {
+	return s.with(func(o *Options) { o.Group = cmp.Or(o.Group, group) })
+}
+
+// WithLabels returns the steps with these labels beside their own.
+func (s Steps) WithLabels(labels ...string) Steps {
+	return s.with(func(o *Options) {
+		for _, label := range labels {
+			if !slices.Contains(o.Labels, label) {
+				o.Labels = append(slices.Clip(o.Labels), label)
+			}
+		}
+	})
+}
+
+func (s Steps) with(change func(*Options)) Steps {
 	s.steps = slices.Clone(s.steps)
 	for i := range s.steps {
-		s.steps[i].always, s.steps[i].options.NeedsSuccess = true, false
+		change(&s.steps[i].options)
 	}
 	return s
 }
@@ -76,7 +96,7 @@ func link(earlier, later []step) {
 	}
 	for i := range later {
 		if options := &later[i].options; !parents[options.ID] && options.WaitsWith == "" {
-			options.NeedsSuccess, options.WaitsWith = !later[i].always && !options.Cleanup, parent
+			options.NeedsSuccess, options.WaitsWith = !options.Always && !options.Cleanup, parent
 			parent = cmp.Or(parent, options.ID)
 		}
 	}
@@ -108,21 +128,7 @@ func (s Steps) transaction() (Transaction, error) {
 	case len(effects) > maxSteps:
 		return Transaction{}, errorf("TOO_LARGE", "a workflow can have at most %d steps, got %d", maxSteps, len(effects))
 	}
-	// If no step had a flag, the store would take the steps for plain dependencies. On a first step, it has no effect.
-	if n := len(effects) - 1; n > 0 && !slices.ContainsFunc(s.steps, step.hasFlag) {
-		first := s.steps[n].createEffect
-		first.options.NeedsSuccess = true
-		effects[n] = first
-	}
 	return Transaction{Effects: effects}, nil
-}
-
-func (s step) hasFlag() bool {
-	return s.options.NeedsSuccess || s.options.Cleanup || s.options.WaitsWith != ""
-}
-
-func (s Steps) has(id any) bool {
-	return slices.ContainsFunc(s.steps, func(one step) bool { return one.options.ID == id })
 }
 
 // CreateWorkflow creates a [Chain] of up to 1,000 steps atomically, and returns the id of the last one. The workflow
@@ -139,8 +145,8 @@ func (s *Store) CreateWorkflow(ctx context.Context, first Steps, later ...Steps)
 	return all.steps[0].options.ID, err
 }
 
-// EnsureWorkflow is an idempotent [Store.CreateWorkflow]: if a step's id exists, it succeeds and creates nothing. The
-// last step needs an explicit ID.
+// EnsureWorkflow is an idempotent [Store.CreateWorkflow]: if the last step's id exists, it succeeds and creates
+// nothing. That ID must be explicit.
 func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps) (string, error) {
 	all := Chain(first, later...)
 	transaction, err := all.transaction()
@@ -152,8 +158,7 @@ func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps)
 		return "", invalid("EnsureWorkflow needs an explicit id on the last step")
 	}
 	_, err = s.Write(ctx, transaction)
-	// Any other id is that of a task which holds a step's unique key.
-	if e, ok := errors.AsType[*Error](err); ok && e.Is(ErrDuplicate) && all.has(e.Facts["id"]) {
+	if e, ok := errors.AsType[*Error](err); ok && e.Is(ErrDuplicate) && e.Facts["id"] == last.options.ID {
 		err = nil
 	}
 	return last.options.ID, err
@@ -162,18 +167,35 @@ func (s *Store) EnsureWorkflow(ctx context.Context, first Steps, later ...Steps)
 // Workflows lists the workflows in these states, or all, newest first. Those that a dead letter has stopped are
 // StateDiscarded. An error ends the sequence.
 func (s *Store) Workflows(ctx context.Context, states ...State) iter.Seq2[ListedWorkflow, error] {
-	return s.listWorkflows(ctx, "states", convert[string](states))
+	return s.FindWorkflows(ctx, WorkflowFilter{States: states})
 }
 
 // WorkflowsByStatus is like [Store.Workflows], and selects by status, such as [WorkflowStatusStuck].
 func (s *Store) WorkflowsByStatus(ctx context.Context, statuses ...WorkflowStatus) iter.Seq2[ListedWorkflow, error] {
-	return s.listWorkflows(ctx, "statuses", convert[string](statuses))
+	return s.FindWorkflows(ctx, WorkflowFilter{Statuses: statuses})
 }
 
-func (s *Store) listWorkflows(ctx context.Context, field string, values []string) iter.Seq2[ListedWorkflow, error] {
+// WorkflowFilter selects the workflows that match all fields that are not nil. Those must not be empty.
+type WorkflowFilter struct {
+	States   []State
+	Statuses []WorkflowStatus
+	// One step must have both the group and all labels.
+	Group  *string
+	Labels []string
+}
+
+// FindWorkflows is like [Store.Workflows], with any filter.
+func (s *Store) FindWorkflows(ctx context.Context, filter WorkflowFilter) iter.Seq2[ListedWorkflow, error] {
 	query := url.Values{}
-	if err := setList(query, field, values); err != nil {
+	if err := cmp.Or(
+		setList(query, "states", filter.States),
+		setList(query, "statuses", filter.Statuses),
+		setList(query, "labels", filter.Labels),
+	); err != nil {
 		return failedList[ListedWorkflow](err)
+	}
+	if filter.Group != nil {
+		query.Set("group", *filter.Group)
 	}
 	return s.paginate(ctx, "/workflows", query, func(page *v1.ListWorkflowsResponse) ([]ListedWorkflow, string) {
 		return readAll(page.Workflows, readListedWorkflow), page.NextPageToken
@@ -222,7 +244,7 @@ func (s *Store) workflow(ctx context.Context, id string, children bool) (workflo
 	return workflow, nil
 }
 
-// CancelWorkflow cancels all steps of the workflow that a task belongs to, and returns the number of steps changed.
+// CancelWorkflow stops the workflow of a task, and runs its cleanup steps. It returns the number of steps cancelled.
 func (s *Store) CancelWorkflow(ctx context.Context, id string) (int, error) {
 	return s.ActOnWorkflow(ctx, ActionCancel, id)
 }
@@ -230,7 +252,8 @@ func (s *Store) CancelWorkflow(ctx context.Context, id string) (int, error) {
 // ActOnWorkflow retries, cancels or deletes the workflow that a task belongs to, and returns the number of steps
 // changed.
 func (s *Store) ActOnWorkflow(ctx context.Context, action Action, id string) (int, error) {
-	body := &v1.ActRequest{Action: v1.Enum(action), Workflow: id}
+	body := action.request()
+	body.Workflow = id
 	response, err := s.call[v1.ActResponse](ctx, post("/tasks:act", body))
 	if err != nil {
 		return 0, err

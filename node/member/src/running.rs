@@ -183,6 +183,7 @@ impl Running {
         gauges.waiters.set(self.service.waiters());
         self.state.read(|state| {
             gauges.payload_bytes.set(state.unfinished_payload_bytes());
+            gauges.legacy_steps.set(state.unfinished_legacy_steps());
             gauges.records.set(state.record_rows());
             gauges.record_bytes.set(state.record_bytes());
         });

@@ -2144,7 +2144,7 @@ pub struct NewTask {
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "12")]
     pub group: ::prost::alloc::string::String,
-    /// Dependency: the id of a task that waits until this task and its other children have finished. The parent must
+    /// Dependency: the id of a task that runs once this task and its other children have completed. The parent must
     /// already be pending, or come earlier in the same request.
     #[prost(string, tag = "13")]
     pub parent: ::prost::alloc::string::String,
@@ -2160,10 +2160,11 @@ pub struct NewTask {
     /// means never.
     #[prost(uint64, tag = "16")]
     pub expires_ms: u64,
-    /// Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried.
+    /// Ignored from feature level 11 on, where it is the default: run only if all children complete.
     #[prost(bool, tag = "17")]
     pub needs_success: bool,
-    /// Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes needs_success.
+    /// Cleanup step: run even if a child fails or the workflow is cancelled, and pass that failure on to the parent.
+    /// Excludes always and an expiration.
     #[prost(bool, tag = "18")]
     pub cleanup: bool,
     /// Fan-out: the id of a parallel step of the same workflow, whose children this task also waits for. That step must
@@ -2175,6 +2176,13 @@ pub struct NewTask {
     /// At most 3,650 days.
     #[prost(uint64, tag = "20")]
     pub delay_ms: u64,
+    /// Run even if a child fails, and handle that failure, so that the parent runs too.
+    #[prost(bool, tag = "21")]
+    pub always: bool,
+    /// Keep the parent waiting while its other children are created. Run releases the task, and it is dead-lettered if
+    /// its delay ends first. Requires parent and a delay.
+    #[prost(bool, tag = "22")]
+    pub held: bool,
     /// Trace context: the W3C traceparent header.
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
@@ -2299,13 +2307,28 @@ pub struct Task {
     /// Id of the parallel step whose children this task shares.
     #[prost(string, tag = "38")]
     pub waits_with: ::prost::alloc::string::String,
-    /// Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part of a fan-out.
+    /// Whether the task is a workflow step: it has a parent or children.
     #[prost(bool, tag = "39")]
     pub step: bool,
     /// How long the task has been delayed because workers had no handler for its kind. A store that supports `unhandled`
     /// releases sets it on every claimed task.
     #[prost(uint64, optional, tag = "40")]
     pub unhandled_ms: ::core::option::Option<u64>,
+    /// Whether the task runs even if a child fails, and handles that failure.
+    #[prost(bool, tag = "41")]
+    pub always: bool,
+    /// Whether the step has been cancelled, and still waits for its worker to let go or for its children to end.
+    #[prost(bool, tag = "42")]
+    pub cancelling: bool,
+    /// Why the task was cancelled, or else what caused its `error`.
+    #[prost(enumeration = "Cause", tag = "43")]
+    pub cause: i32,
+    /// With the cause FAILED_STEP, the id of the step that failed.
+    #[prost(string, tag = "44")]
+    pub failed_step: ::prost::alloc::string::String,
+    /// Whether the step has failed for good, because a later step has started or its workflow has closed.
+    #[prost(bool, tag = "45")]
+    pub step_final: bool,
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
     #[prost(string, tag = "101")]
@@ -2335,6 +2358,9 @@ pub struct TaskError {
     /// Name of the attempt's worker.
     #[prost(string, tag = "4")]
     pub worker: ::prost::alloc::string::String,
+    /// What caused the error.
+    #[prost(enumeration = "Cause", tag = "5")]
+    pub cause: i32,
 }
 impl ::prost::Name for TaskError {
     const NAME: &'static str = "TaskError";
@@ -2457,6 +2483,9 @@ pub struct ItemError {
     pub reason: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
+    /// With LEASE_LOST: the task is a cancelled step. Extend the lease until the handler returns, and then release it.
+    #[prost(bool, tag = "4")]
+    pub cancelled: bool,
 }
 impl ::prost::Name for ItemError {
     const NAME: &'static str = "ItemError";
@@ -2698,7 +2727,7 @@ pub struct SettleResponse {
     pub state: i32,
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// Set by a cancel if other steps of the task's workflow can still run. To stop them too, cancel the workflow.
+    /// Set by a cancel in a workflow from before feature level 11, if its other steps can still run.
     #[prost(bool, tag = "3")]
     pub workflow_continues: bool,
 }
@@ -2896,6 +2925,9 @@ pub struct DeleteRequest {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
+    /// If the task is a step, delete its whole workflow, even a running or stuck one, without cleanup.
+    #[prost(bool, tag = "3")]
+    pub force: bool,
 }
 impl ::prost::Name for DeleteRequest {
     const NAME: &'static str = "DeleteRequest";
@@ -2982,6 +3014,9 @@ pub struct CountRequest {
     /// If set, only the tasks that this action would change are counted.
     #[prost(enumeration = "Action", tag = "3")]
     pub action: i32,
+    /// Count for a forced delete.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
 }
 impl ::prost::Name for CountRequest {
     const NAME: &'static str = "CountRequest";
@@ -3004,7 +3039,8 @@ pub struct CountResponse {
     /// finished after this count. 0 if the store cannot act on such a filter.
     #[prost(uint64, tag = "3")]
     pub before_ms: u64,
-    /// How many of them a delete would remove although a workflow still needs them.
+    /// How many of them a delete would remove although a workflow still needs them. For a forced delete, these are the
+    /// steps of running and stuck workflows.
     #[prost(uint64, tag = "4")]
     pub needed: u64,
     /// The store's revision when the count began. Pass it as the action's max_revision.
@@ -3116,8 +3152,7 @@ pub struct ActRequest {
     pub filter: ::core::option::Option<Filter>,
     #[prost(enumeration = "Action", tag = "4")]
     pub action: i32,
-    /// Id of any step of a workflow. The action applies to all its steps atomically. RUN retries those that are
-    /// dead-lettered or cancelled.
+    /// Id of any step of a workflow. The action applies to its last step, and so to all steps, atomically.
     #[prost(string, tag = "5")]
     pub workflow: ::prost::alloc::string::String,
     /// Protects tasks that were created or changed after this revision, such as that of a count. A filter skips them. An
@@ -3128,6 +3163,9 @@ pub struct ActRequest {
     /// has renewed the lease or reported progress since.
     #[prost(uint64, optional, tag = "7")]
     pub max_lease_token: ::core::option::Option<u64>,
+    /// With DELETE: delete the whole workflow of each step, even a running or stuck one, without cleanup.
+    #[prost(bool, tag = "8")]
+    pub force: bool,
 }
 impl ::prost::Name for ActRequest {
     const NAME: &'static str = "ActRequest";
@@ -3150,8 +3188,8 @@ pub struct ActResponse {
     /// True if the call ran out of time before it reached every matching task. Repeat it to continue.
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// Number of matching tasks that were left alone. A delete by filter keeps those that a workflow still needs. A retry
-    /// skips expired ones, unless the filter has `error` or `fingerprint`.
+    /// Number of matching tasks that were left alone. A delete by filter keeps the steps of running and stuck workflows.
+    /// A retry skips steps that cannot be retried, and expired tasks unless the filter has `error` or `fingerprint`.
     #[prost(uint64, tag = "4")]
     pub spared: u64,
     /// Number of tasks that a delete by filter has removed although a workflow still needed them.
@@ -3412,6 +3450,16 @@ pub struct ListWorkflowsRequest {
     /// Only workflows with these statuses.
     #[prost(enumeration = "WorkflowStatus", repeated, tag = "5")]
     pub statuses: ::prost::alloc::vec::Vec<i32>,
+    /// Only workflows with a step in this group.
+    ///
+    /// At most 128 bytes, no control characters.
+    #[prost(string, optional, tag = "6")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only workflows with a step that has all of these labels.
+    ///
+    /// At most 8 items. Each at most 128 bytes, no control characters.
+    #[prost(string, repeated, tag = "7")]
+    pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for ListWorkflowsRequest {
     const NAME: &'static str = "ListWorkflowsRequest";
@@ -3944,6 +3992,67 @@ impl View {
         }
     }
 }
+/// Why a task or an attempt has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Cause {
+    /// There is no error, or a worker has reported it.
+    Unspecified = 0,
+    /// No worker started the task before its expiration.
+    Expired = 1,
+    /// The attempt exceeded its timeout.
+    TimedOut = 2,
+    /// The worker did not renew its lease.
+    LeaseExpired = 3,
+    /// The payload is damaged on every member.
+    PayloadLost = 4,
+    /// No worker has a handler for the task's kind.
+    NoHandler = 5,
+    /// The producer did not release a held task.
+    NotReleased = 6,
+    /// A request cancelled the task, or a later step.
+    Cancelled = 7,
+    /// A task with the same unique key replaced it.
+    Replaced = 8,
+    /// An earlier step did not complete.
+    FailedStep = 9,
+}
+impl Cause {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CAUSE_UNSPECIFIED",
+            Self::Expired => "CAUSE_EXPIRED",
+            Self::TimedOut => "CAUSE_TIMED_OUT",
+            Self::LeaseExpired => "CAUSE_LEASE_EXPIRED",
+            Self::PayloadLost => "CAUSE_PAYLOAD_LOST",
+            Self::NoHandler => "CAUSE_NO_HANDLER",
+            Self::NotReleased => "CAUSE_NOT_RELEASED",
+            Self::Cancelled => "CAUSE_CANCELLED",
+            Self::Replaced => "CAUSE_REPLACED",
+            Self::FailedStep => "CAUSE_FAILED_STEP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CAUSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "CAUSE_EXPIRED" => Some(Self::Expired),
+            "CAUSE_TIMED_OUT" => Some(Self::TimedOut),
+            "CAUSE_LEASE_EXPIRED" => Some(Self::LeaseExpired),
+            "CAUSE_PAYLOAD_LOST" => Some(Self::PayloadLost),
+            "CAUSE_NO_HANDLER" => Some(Self::NoHandler),
+            "CAUSE_NOT_RELEASED" => Some(Self::NotReleased),
+            "CAUSE_CANCELLED" => Some(Self::Cancelled),
+            "CAUSE_REPLACED" => Some(Self::Replaced),
+            "CAUSE_FAILED_STEP" => Some(Self::FailedStep),
+            _ => None,
+        }
+    }
+}
 /// Why an unfinished task is not running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -4054,7 +4163,7 @@ pub enum WorkflowStatus {
     Running = 2,
     /// It reached its end, and steps that always run have handled any failures.
     Completed = 3,
-    /// A dead-lettered step awaits a redrive.
+    /// A dead-lettered step can still be retried.
     Stuck = 4,
     /// Somebody cancelled a step.
     Cancelled = 5,
@@ -5034,6 +5143,10 @@ pub struct DeleteQueueRequest {
     /// Also delete unfinished tasks. Otherwise the request is rejected if the queue has any.
     #[prost(bool, tag = "3")]
     pub with_tasks: bool,
+    /// With with_tasks: also delete the whole workflow of each step, without cleanup. Otherwise the request is rejected if
+    /// the queue has steps of running or stuck workflows.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
 }
 impl ::prost::Name for DeleteQueueRequest {
     const NAME: &'static str = "DeleteQueueRequest";
@@ -5659,6 +5772,9 @@ pub mod bounds {
     pub const LIST_PAYLOAD_CONTAINS_BYTES_MAX: usize = 256;
     pub const GET_WORKFLOW_PAGE_SIZE_MAX: u64 = 1000;
     pub const LIST_WORKFLOWS_PAGE_SIZE_MAX: u64 = 1000;
+    pub const LIST_WORKFLOWS_GROUP_BYTES_MAX: usize = 128;
+    pub const LIST_WORKFLOWS_LABELS_MAX: usize = 8;
+    pub const LIST_WORKFLOWS_LABELS_BYTES_MAX: usize = 128;
     pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
     pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;
     pub const GET_RECORDS_KEYS_MAX: usize = 1000;

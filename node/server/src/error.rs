@@ -60,6 +60,7 @@ reasons! {
     TaskDiscarded: AlreadyExists, 409, "TASK_DISCARDED", "the task already exists and was discarded";
     TaskCancelled: AlreadyExists, 409, "TASK_CANCELLED", "the task already exists and was cancelled";
     WrongState: FailedPrecondition, 409, "WRONG_STATE", "not allowed in the current state";
+    StepFinal: FailedPrecondition, 409, "STEP_FINAL", "the workflow step can no longer be retried";
     PayloadGone: FailedPrecondition, 409, "PAYLOAD_GONE", "the payload is no longer stored";
     NoLeader: Unavailable, 503, "NO_LEADER", "no leader";
     NotReady: Unavailable, 503, "NOT_READY", "member not ready";
@@ -182,6 +183,7 @@ impl Problem {
         v1::ItemError {
             code: self.reason.code() as i32,
             reason: self.reason.as_str().to_owned(),
+            cancelled: self.metadata.iter().any(|(name, _)| *name == CANCELLED_KEY),
             message: self.detail,
         }
     }
@@ -189,6 +191,9 @@ impl Problem {
 
 /// The metadata key for the encodings that the store accepts.
 pub(crate) const ACCEPT_ENCODING_KEY: &str = "accept_encoding";
+
+/// The metadata key that marks the lost lease of a cancelled step.
+const CANCELLED_KEY: &str = "cancelled";
 
 const DISK_RETRY_MS: u64 = 5_000;
 const FULL_RETRY_MS: u64 = 1_000;
@@ -257,12 +262,17 @@ impl From<Rejection> for Problem {
             Rejection::Duplicate { id } => problem(Reason::Duplicate).with("id", id),
             Rejection::TaskNotFound { id } => problem(Reason::TaskNotFound).with("id", id),
             Rejection::LeaseLost { id } => problem(Reason::LeaseLost).with("id", id),
+            Rejection::LeaseCancelled { id } => problem(Reason::LeaseLost)
+                .with("id", id)
+                .with(CANCELLED_KEY, true),
+            Rejection::StepFinal { id } => problem(Reason::StepFinal).with("id", id),
             Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
             Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
             Rejection::TaskChanged { id } => problem(Reason::RevisionMismatch).with("id", id),
-            Rejection::ParentStarted { id } | Rejection::NeedsSuccess { id } => {
-                problem(Reason::WrongState).with("id", id)
-            }
+            Rejection::ParentStarted { id }
+            | Rejection::NeedsSuccess { id }
+            | Rejection::CancelledLater { id }
+            | Rejection::WorkflowLive { id } => problem(Reason::WrongState).with("id", id),
             Rejection::AlreadyEnded { id, state } => match state {
                 TaskState::Cancelled => problem(Reason::TaskCancelled).with("id", id),
                 _ => problem(Reason::TaskDiscarded).with("id", id),
@@ -275,7 +285,9 @@ impl From<Rejection> for Problem {
             Rejection::RequestIdReused { request_id } => {
                 problem(Reason::RequestIdReused).with("request_id", request_id)
             }
-            Rejection::QueueInUse { queue, .. } => problem(Reason::WrongState).with("queue", queue),
+            Rejection::QueueInUse { queue, .. } | Rejection::QueueHasSteps { queue, .. } => {
+                problem(Reason::WrongState).with("queue", queue)
+            }
             Rejection::NamespaceMoved { .. } | Rejection::NamespaceNotServed { .. } => {
                 problem(Reason::WrongIncarnation)
             }

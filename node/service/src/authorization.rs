@@ -151,6 +151,12 @@ impl Requirements {
         }
     }
 
+    /// An action on a step may take steps of other queues, which the state checks.
+    fn queue_and_its_workflows(&mut self, namespace: &Name, queue: &Name) {
+        self.queue(namespace, queue);
+        self.some_queue(self.permission, namespace);
+    }
+
     fn of_request(&mut self, request: &Request) {
         let permission = self.permission;
         match request {
@@ -170,6 +176,9 @@ impl Requirements {
             | Request::DeleteQueue {
                 namespace, queue, ..
             } => self.queue(namespace, queue),
+            Request::ForceDeleteQueue { namespace, queue } => {
+                self.queue_and_its_workflows(namespace, queue)
+            }
             Request::Get {
                 namespace,
                 with_payload,
@@ -213,7 +222,12 @@ impl Requirements {
             Request::Local(LocalRequest::Search {
                 search, purpose, ..
             }) => {
-                self.queue(&search.namespace, &search.filter.queue);
+                match purpose {
+                    Purpose::Act(_) => {
+                        self.queue_and_its_workflows(&search.namespace, &search.filter.queue)
+                    }
+                    _ => self.queue(&search.namespace, &search.filter.queue),
+                }
                 let returns_user_data = match purpose {
                     Purpose::List { with_payload, .. } => *with_payload,
                     Purpose::GroupFailures => true,
@@ -266,8 +280,12 @@ impl Requirements {
             }
             Command::Act(act) => match &act.target {
                 Target::Ids(_) | Target::Workflow(_) => self.some_queue(permission, &act.namespace),
-                Target::Filter(filter) => self.queue(&act.namespace, &filter.queue),
-                Target::Found(filter, _) => self.queue(&act.namespace, &filter.queue),
+                Target::Filter(filter) => {
+                    self.queue_and_its_workflows(&act.namespace, &filter.queue)
+                }
+                Target::Found(filter, _) => {
+                    self.queue_and_its_workflows(&act.namespace, &filter.queue)
+                }
             },
             Command::ConfigureQueue(set) => self.queue(&set.namespace, &set.queue),
             Command::Schedule(ScheduleChange::Set(set) | ScheduleChange::Redefine(set)) => {

@@ -21,7 +21,7 @@ pub(crate) async fn in_passes<E, F: Future<Output = Result<Outcome, E>>>(
     };
     let may_free_more = progress.tasks > 0 && progress.spared > 0 && progress.next_after_seq == 0;
     if may_free_more
-        && action.candidates() == Action::Delete
+        && action.kind() == Action::Delete
         && Instant::now() + ACT_MARGIN < deadline
         // Returning an error would claim that nothing was applied.
         && let Some(second) = pass().await.ok().and_then(|it| it.bulk_progress())

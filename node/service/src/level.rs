@@ -16,7 +16,7 @@ use crate::error::unavailable;
 use crate::request::{Error, LocalRequest, Purpose, Request, UnavailableCause};
 use state::State;
 use state::commands::{
-    Action, Command, ConfigureQueue, GroupChange, ScheduleChange, SettingsChange, TaskAction,
+    Action, Command, ConfigureQueue, GroupChange, ScheduleChange, SettingsChange,
 };
 use state::model::{Feature, Level, Rejection};
 use storage::shared_state::SharedState;
@@ -30,9 +30,10 @@ fn of_request(request: &Request) -> Level {
             levels.fold(Level::FIRST_SERVED, Level::max)
         }
         Request::Local(LocalRequest::Search {
-            purpose: Purpose::Act(Action::RunUnexpired) | Purpose::Count(Some(Action::RunUnexpired)),
+            purpose: Purpose::Act(action) | Purpose::Count(Some(action)),
             ..
-        }) => Feature::SkipExpired.level(),
+        }) => of_action(*action),
+        Request::ForceDeleteQueue { .. } => of_action(Action::ForceDelete),
         _ => Level::FIRST_SERVED,
     }
 }
@@ -50,14 +51,22 @@ fn of_command(command: &Command) -> Level {
             | ScheduleChange::Resume { .. },
         ) => Feature::PartialUpdates.level(),
         Command::Act(act) if act.seen.is_some() => Feature::GuardedActions.level(),
-        Command::Act(act) if act.action == Action::RunUnexpired => Feature::SkipExpired.level(),
+        Command::Act(act) => of_action(act.action),
+        _ => Level::FIRST_SERVED,
+    }
+}
+
+fn of_action(action: Action) -> Level {
+    match action {
+        Action::RunUnexpired => Feature::SkipExpired.level(),
+        Action::ForceDelete => Feature::WorkflowRules.level(),
         _ => Level::FIRST_SERVED,
     }
 }
 
 /// Rewrites a client's request for a store that is not finalized yet, so that applications work during an upgrade. An
-/// update then replaces all the settings in `state`, a bulk retry includes expired tasks, and only an action by filter
-/// heeds `max_revision`.
+/// update then replaces all the settings in `state`, a bulk retry includes expired tasks, only an action by filter
+/// heeds `max_revision`, and a forced delete takes only what it names.
 pub fn lower(state: &State, mut request: Request) -> Result<Request, Rejection> {
     match &mut request {
         Request::WithCaller { request, .. } => **request = lower(state, Request::clone(request))?,
@@ -65,15 +74,29 @@ pub fn lower(state: &State, mut request: Request) -> Result<Request, Rejection> 
         Request::Write(Command::Schedule(change)) => {
             *change = state.resolve_schedule(change.clone())?
         }
-        Request::Write(Command::Act(act)) if act.seen.is_some() => act.seen = None,
-        Request::Write(Command::Act(TaskAction { action, .. }))
-        | Request::Local(LocalRequest::Search {
+        Request::Write(Command::Act(act)) => (act.seen, act.action) = (None, lowered(act.action)),
+        Request::Local(LocalRequest::Search {
             purpose: Purpose::Act(action) | Purpose::Count(Some(action)),
             ..
-        }) if *action == Action::RunUnexpired => *action = Action::Run,
+        }) => *action = lowered(*action),
+        Request::ForceDeleteQueue { namespace, queue } => {
+            let (namespace, queue) = (namespace.clone(), queue.clone());
+            request = Request::DeleteQueue {
+                namespace,
+                queue,
+                with_tasks: true,
+            };
+        }
         _ => {}
     }
     Ok(request)
+}
+
+fn lowered(action: Action) -> Action {
+    match of_action(action) {
+        Level::FIRST_SERVED => action,
+        _ => action.kind(),
+    }
 }
 
 /// Whether the store has the level and the budgets that serving requires. A sealed store takes no budgets.

@@ -16,7 +16,7 @@ use crate::request::{Error, LocalRequest, Purpose, Request, Response};
 use crate::router::Router;
 use state::State;
 use state::commands::{Action, BulkProgress, Command, Outcome, Target, TaskAction};
-use state::model::{Caller, Encoded, Feature, Name, Permission};
+use state::model::{Caller, Encoded, Feature, Name, Permission, TaskRow};
 use state::query::{
     Failures, GroupQuery, GroupScan, ListWorkflows, Search, StepEnd, WorkflowQuery,
 };
@@ -74,9 +74,10 @@ impl LocalReads {
                 search,
                 purpose,
                 min_revision,
+                by,
             } => {
                 // Boxed, so that long polls do not hold the memory of this large future.
-                Box::pin(self.search(*search, purpose, min_revision, deadline)).await
+                Box::pin(self.search(*search, purpose, min_revision, by, deadline)).await
             }
             LocalRequest::Workflow { query, by } => {
                 Box::pin(self.workflow(query, by, deadline)).await
@@ -184,6 +185,7 @@ impl LocalReads {
         search: Search,
         purpose: Purpose,
         min_revision: Option<u64>,
+        by: Option<Caller>,
         deadline: Instant,
     ) -> Result<Response, Error> {
         let revision = match min_revision {
@@ -217,7 +219,7 @@ impl LocalReads {
                 ))
             }
             Purpose::Act(action) => {
-                let pass = || self.act(search.clone(), action, deadline);
+                let pass = || self.act(search.clone(), action, by.as_ref(), deadline);
                 let outcome = match search.criteria.seen {
                     // A second pass would take tasks that the caller's count has left out.
                     Some(_) => pass().await?,
@@ -234,6 +236,7 @@ impl LocalReads {
         &self,
         mut search: Search,
         action: Action,
+        by: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Outcome, Error> {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -242,7 +245,11 @@ impl LocalReads {
             deadline - ACT_MARGIN.min(left / 2),
         );
         let seen = search.criteria.seen;
-        let wanted = seen.map_or(action.candidates(), |_| action);
+        // A task that the caller's count has spared must stay, even if the action ends the reason for that.
+        let wanted = move |state: &State, row: &TaskRow| match seen {
+            Some(_) if !state.is_live_step(row) => action.changes(state, row),
+            _ => action.selects(state, row),
+        };
         // Before that level, only the search leaves out the tasks that have changed.
         let is_guarded = |state: &State| state.feature_level().has(Feature::GuardedActions);
         let seen = seen.filter(|_| self.reader.state.read(is_guarded));
@@ -260,7 +267,11 @@ impl LocalReads {
                     action,
                     seen,
                 });
-                let response = self.router.route(Request::Write(act), deadline).await?;
+                let request = match by {
+                    Some(by) => Request::Write(act).with_caller(by.clone()),
+                    None => Request::Write(act),
+                };
+                let response = self.router.route(request, deadline).await?;
                 let more = match response {
                     Response::Outcome(outcome) if let Some(more) = outcome.bulk_progress() => more,
                     _ => {

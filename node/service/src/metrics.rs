@@ -87,6 +87,7 @@ gauges! {
     disk_stalled: "disk_stalled", "1 from when a call to this member's disk has taken 2 s, until 30 s after it returns";
     clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";
+    legacy_steps: "legacy_workflow_steps", "Unfinished steps of workflows that were created before feature level 11, and keep their old rules";
     sealed: "sealed", "1 once a standby has taken over from this store";
     awaits_check: "awaiting_successor_check", "1 while this member must check for a successor before it can serve as the leader";
     standby_lag: "standby_lag_seconds", "Age of the last entry that this standby has applied; 0 on other members";

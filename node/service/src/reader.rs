@@ -131,6 +131,7 @@ impl Reader {
             | Request::Claim { .. }
             | Request::WriteRecords { .. }
             | Request::DeleteQueue { .. }
+            | Request::ForceDeleteQueue { .. }
             | Request::RunSchedule { .. }
             | Request::WriteEach(_)
             | Request::WithCaller { .. }

@@ -92,6 +92,11 @@ pub enum Request {
     GetPayloads(Vec<u64>),
     /// `None` means all namespaces.
     ListWorkers(Option<Name>),
+    /// Deletes a queue with its tasks, and with the whole workflows of its steps. From feature level 11 on.
+    ForceDeleteQueue {
+        namespace: Name,
+        queue: Name,
+    },
     /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
     #[serde(skip)]
     GetRevision,
@@ -143,6 +148,7 @@ pub enum LocalRequest {
         search: Box<Search>,
         purpose: Purpose,
         min_revision: Option<u64>,
+        by: Option<Caller>,
     },
     CheckLeases {
         namespace: Name,
@@ -216,6 +222,17 @@ impl Request {
                     by,
                 })
             }
+            Request::Local(LocalRequest::Search {
+                search,
+                purpose,
+                min_revision,
+                ..
+            }) => Request::Local(LocalRequest::Search {
+                search,
+                purpose,
+                min_revision,
+                by: Some(by),
+            }),
             Request::Local(LocalRequest::Workflow { query, .. }) => {
                 Request::Local(LocalRequest::Workflow {
                     query,
@@ -247,6 +264,7 @@ impl Request {
             | Request::GetRecords { namespace, .. }
             | Request::GetQueue { namespace, .. }
             | Request::DeleteQueue { namespace, .. }
+            | Request::ForceDeleteQueue { namespace, .. }
             | Request::RunSchedule { namespace, .. }
             | Request::Local(LocalRequest::CheckLeases { namespace, .. }) => Some(namespace),
             Request::Local(LocalRequest::Search { search, .. }) => Some(&search.namespace),

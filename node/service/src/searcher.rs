@@ -91,8 +91,8 @@ impl Searcher {
                 if row.state() == TaskState::Running {
                     count.max_lease_token = count.max_lease_token.max(row.history().token);
                 }
-                let is_delete = action.is_some_and(|it| it.candidates() == Action::Delete);
-                count.needed += u64::from(is_delete && state.is_spared(row));
+                let is_delete = action.is_some_and(|it| it.kind() == Action::Delete);
+                count.needed += u64::from(is_delete && state.is_needed(row));
             }
         };
         self.for_each(search, deadline, add).await?;
@@ -115,15 +115,15 @@ impl Searcher {
             .read(|state| failures.finish(state, newest_first)))
     }
 
-    /// Finds the next tasks that an action would change, as many as fit into one command.
+    /// Finds the next tasks that are wanted, as many as fit into one command.
     pub async fn next_batch(
         &self,
         search: &mut Search,
-        action: Action,
+        is_wanted: impl Fn(&State, &TaskRow) -> bool,
         until: Instant,
     ) -> Result<(Vec<u64>, StepEnd), Error> {
         let mut found = Vec::new();
-        let add = |state: &State, row: &TaskRow| match action.changes(state, row) {
+        let add = |state: &State, row: &TaskRow| match is_wanted(state, row) {
             true => collect(&mut found, BATCH_ITEMS_MAX, row),
             false => ControlFlow::Continue(()),
         };

@@ -38,7 +38,9 @@ fn lacks_space(outcome: &Outcome) -> bool {
         Outcome::Group(result) => rejects(result),
         Outcome::Schedule(result) => rejects(result),
         Outcome::Written(result) => result.as_ref().is_err_and(|it| is_for_space(&it.rejection)),
-        Outcome::ActRejected(rejection) => is_for_space(rejection),
+        Outcome::ActRejected(rejection) | Outcome::BatchRejected { rejection, .. } => {
+            is_for_space(rejection)
+        }
         Outcome::Done
         | Outcome::Claimed(_)
         | Outcome::Reserved(_)

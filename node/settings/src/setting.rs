@@ -23,19 +23,8 @@ pub const CRON_MACROS: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
 ];
-/// Fields that come from the command line or a map key, or that apply only to a single task.
-const NOT_IN_SCHEDULE: [&str; 10] = [
-    "namespace",
-    "name",
-    "id",
-    "needs_success",
-    "cleanup",
-    "waits_with",
-    "not_before_ms",
-    "expires_ms",
-    "parent",
-    "paused_by",
-];
+/// Fields of a schedule that come from the command line or a map key, or that the store sets.
+const NO_SETTINGS: [&str; 3] = ["namespace", "name", "paused_by"];
 /// Stands for 0 in queue settings, where a literal 0 could be misread as "allow none".
 const DEFAULT: &str = "default";
 
@@ -88,7 +77,8 @@ pub(crate) fn all_settings() -> impl Iterator<Item = Setting> {
 }
 
 fn in_schedule(of: &'static protocol::Message) -> impl Iterator<Item = Setting> {
-    settings(of).filter(|it| !NOT_IN_SCHEDULE.contains(&it.field.name))
+    let omitted = [&NO_SETTINGS, protocol::NOT_IN_SCHEDULES];
+    settings(of).filter(move |it| !omitted.iter().any(|names| names.contains(&it.field.name)))
 }
 
 /// Replaces the API and file names of queue and schedule settings in a text by their names in a resource.

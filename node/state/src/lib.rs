@@ -8,13 +8,15 @@
 //! read ──────▶ query ─────▶ data
 //! ```
 //!
-//! Dependencies run one way: `commands` ▶ `query` ▶ `data` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶ `model`.
+//! Imports run one way: `legacy_workflows` ▶ `commands` ▶ `query` ▶ `data` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶
+//! `model`.
 
 pub mod commands;
 pub mod data;
 pub mod format;
 mod index;
 pub mod legacy;
+mod legacy_workflows;
 pub mod model;
 pub mod query;
 mod queue;

@@ -99,3 +99,22 @@ fn an_update_changes_only_its_own_settings() {
         assert_eq!(values, [7, 0, 10]);
     }
 }
+
+#[test]
+fn a_forced_delete_works_before_and_after_the_upgrade_is_finalized() {
+    for store in stores() {
+        let steps =
+            json!([{"id": "ship", "needs_success": true}, {"id": "charge", "parent": "ship"}]);
+        for delete in [
+            "task delete charge",
+            "task delete --queue charge --all",
+            "queue delete charge --with-tasks",
+        ] {
+            crate::workflows::create(&store, steps.clone());
+            store.line("task get charge").ok();
+            store.line(&format!("{delete} --force")).ok();
+            store.line("task get charge").assert_failed("not found");
+            store.line("task delete --queue ship --all").ok();
+        }
+    }
+}

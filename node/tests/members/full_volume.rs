@@ -54,6 +54,7 @@ async fn fill_and_drain(volume_bytes: usize) -> usize {
             .call(v1::DeleteRequest {
                 namespace: "shop".into(),
                 id: number.to_string(),
+                force: false,
             })
             .await
             .unwrap();

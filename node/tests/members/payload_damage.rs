@@ -46,7 +46,11 @@ async fn purge_logs(cluster: &Cluster, client: &TaskStoreClient) {
         let id = client.create(create).await.unwrap().id;
         let namespace = "other".into();
         client
-            .delete(v1::DeleteRequest { namespace, id })
+            .delete(v1::DeleteRequest {
+                namespace,
+                id,
+                force: false,
+            })
             .await
             .unwrap();
     }

@@ -58,6 +58,7 @@ async fn count(client: &TaskStoreClient, filter: &v1::Filter, action: v1::Action
         namespace: "shop".into(),
         filter: Some(filter.clone()),
         action: action.into(),
+        force: false,
     };
     let count = client.call(request).await.unwrap();
     (count.tasks, count.unfinished)
@@ -197,6 +198,7 @@ async fn a_check_finds_the_leases_that_have_ended() {
         .call(v1::DeleteRequest {
             namespace: namespace(),
             id: "deleted".into(),
+            force: false,
         })
         .await
         .unwrap();

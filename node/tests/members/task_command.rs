@@ -355,7 +355,7 @@ async fn a_rerun_and_a_cleanup_say_what_they_mean_for_a_workflow() {
         assert!(rerun.ok().ends_with(" created\n"));
     }
     let deleted = task("delete --queue mail --state completed");
-    assert!(deleted.err.starts_with("spared 1 tasks"), "{deleted:?}");
+    assert!(deleted.err.starts_with("spared 1 steps"), "{deleted:?}");
     assert_eq!(deleted.ok(), "1 changed\n");
 }
 

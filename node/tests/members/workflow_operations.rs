@@ -62,7 +62,7 @@ fn a_workflow_cancel_takes_a_dead_letter_before_a_step_that_always_runs() {
 }
 
 #[test]
-fn a_stuck_workflow_keeps_its_last_cleanup_step() {
+fn a_workflow_has_failed_once_its_cleanup_has_run() {
     let store = Store::start();
     create(
         &store,
@@ -77,15 +77,11 @@ fn a_stuck_workflow_keeps_its_last_cleanup_step() {
     settle(&store, "pack", "fail --discard --error torn");
     settle(&store, "bill", "fail --discard --error torn");
     settle(&store, "order", "complete");
-    // Retention follows the same rule, but takes at least a minute.
-    assert_eq!(delete(&store, "order --state completed"), [0, 1, 0]);
-
     let shown = store.line("workflow get order").ok();
     assert!(
-        shown.starts_with("stuck: ") && shown.contains(" failed: torn\n"),
+        shown.starts_with("failed: ") && shown.contains(" failed: torn\n"),
         "{shown}"
     );
-    store.line("workflow cancel pack").ok();
     assert_eq!(store.line("task retry --queue bill").ok(), "0 changed\n");
 }
 
@@ -104,27 +100,7 @@ fn a_routine_delete_spares_a_stopped_step() {
 }
 
 #[test]
-fn a_routine_delete_takes_the_stopped_steps_of_the_dead_letters_that_it_removes() {
-    let store = Store::start();
-    let effect = |task: Value| json!({"create": {"queue": "q", "task": task}});
-    let last = effect(json!({"id": "last", "needs_success": true}));
-    let effects = json!({"effects": [last, effect(json!({"id": "first", "parent": "last"}))]});
-    // The leader serves the first filter, and a search the second.
-    for field in ["finished_from_ms", "since_ms"] {
-        store.http(
-            "POST",
-            "/v1/namespaces/default/records:write",
-            &effects.to_string(),
-        );
-        settle(&store, "q", "fail --discard");
-        let act = json!({"action": "DELETE", "filter": {"queue": "q", field: 1, "all": true}});
-        let done = store.http("POST", "/v1/namespaces/default/tasks:act", &act.to_string());
-        assert_eq!([&done["tasks"], &done["spared"]], [2, 0], "{field}");
-    }
-}
-
-#[test]
-fn a_purge_spares_a_running_workflow_and_an_erasure_reports_it() {
+fn a_purge_spares_a_running_workflow_and_an_erasure_fails() {
     let store = Store::start();
     order(&store);
     settle(&store, "charge", "complete");
@@ -135,10 +111,11 @@ fn a_purge_spares_a_running_workflow_and_an_erasure_reports_it() {
     assert_eq!(state(&store, "ship"), "AVAILABLE");
 
     let dry_run = store.line("task delete --queue charge --kind card --dry-run");
-    assert!(dry_run.err.contains("still needs 1 of them"), "{dry_run:?}");
-    let erased = store.line("task delete --queue charge --kind card");
-    assert!(erased.err.contains("still needed 1 of them"), "{erased:?}");
-    assert_eq!(status(&store, "ship"), "FAILED");
+    assert!(dry_run.err.contains("only --force deletes"), "{dry_run:?}");
+    store
+        .line("task delete --queue charge --kind card")
+        .assert_failed("but not 1 steps");
+    assert_eq!(status(&store, "ship"), "RUNNING");
 }
 
 #[test]
@@ -158,6 +135,10 @@ fn a_queue_is_deleted_with_its_stopped_steps() {
     let store = Store::start();
     order(&store);
     settle(&store, "charge", "fail --discard");
+    store
+        .line("queue delete ship")
+        .assert_failed("stuck workflows");
+    store.line("task cancel ship").ok();
     assert_eq!(store.line("queue delete ship").ok(), "ship deleted\n");
     store.line("task get ship").assert_failed("not found");
 }
@@ -169,8 +150,7 @@ fn a_retry_does_not_force_a_pending_cleanup_step() {
         &store,
         json!([{"id": "refund", "cleanup": true}, {"id": "book", "parent": "refund"}]),
     );
-    store.line("task retry refund").assert_failed("refund");
-    assert_eq!(state(&store, "refund"), "PENDING");
+    assert_eq!(store.line("task retry refund").ok(), "refund pending\n");
 }
 
 #[test]
@@ -184,6 +164,10 @@ fn workflows_are_listed_by_status() {
     };
     assert!(listed("running")[1].starts_with("ship ship running running "));
     assert!(listed("failing,stuck").is_empty());
+    assert_eq!(listed("running --group acme --label ada").len(), 2);
+    assert!(
+        listed("running --group globex").is_empty() && listed("running --label bob").is_empty()
+    );
     settle(&store, "charge", "fail --error declined");
     let row = &listed("failing,stuck")[1];
     assert!(
@@ -237,7 +221,7 @@ fn the_failing_error_needs_read_on_its_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_reports_what_a_cancel_and_a_delete_leave() {
+async fn a_follower_reports_what_a_delete_leaves() {
     let cluster = Cluster::serving(3).await;
     let follower = (cluster.leader().await + 1) % 3;
     let client = cluster.client(&[follower]);
@@ -262,15 +246,9 @@ async fn a_follower_reports_what_a_cancel_and_a_delete_leave() {
     let token = claimed["tasks"][0]["lease_token"].as_str().unwrap();
     line(&format!("task complete charge --token {token}")).ok();
 
-    let cancelled = line("task cancel mail");
-    assert!(
-        cancelled.err.contains("`taskstore workflow cancel mail`"),
-        "{cancelled:?}"
-    );
     let purged = line("task delete --queue charge --state completed --label ada --json").json();
     assert_eq!([&purged["tasks"], &purged["spared"]], [0, 1]);
-    let erased = line("task delete --queue charge --label ada --json").json();
-    assert_eq!([&erased["tasks"], &erased["needed"]], [1, 1]);
-    assert_eq!(line("task cancel ship").err, "");
-    assert!(line("workflow get mail").ok().starts_with("cancelled: "));
+    line("task delete --queue charge --label ada").assert_failed("or pass force");
+    line("queue delete charge --with-tasks --force").ok();
+    line("workflow get mail").assert_failed("not found");
 }

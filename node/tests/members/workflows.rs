@@ -30,16 +30,6 @@ fn the_cli_shows_and_changes_a_whole_workflow() {
         2,
         "{shown}"
     );
-    assert_eq!(
-        store
-            .line("task retry --queue shipping --state cancelled")
-            .ok(),
-        "0 changed\n"
-    );
-    store
-        .line("task retry ship")
-        .assert_failed("retry it or the whole workflow");
-
     assert_eq!(store.line("workflow retry notify").ok(), "3 changed\n");
     let page = store
         .line("workflow get charge --state pending --limit 1 --json")
@@ -48,7 +38,13 @@ fn the_cli_shows_and_changes_a_whole_workflow() {
         (&page["id"], &page["state"], &page["steps"][0]["id"]),
         (&json!("notify"), &json!("RUNNING"), &json!("notify"))
     );
-    assert_eq!(store.line("workflow delete charge").ok(), "3 changed\n");
+    store
+        .line("workflow delete charge")
+        .assert_failed("or pass force");
+    assert_eq!(
+        store.line("workflow delete charge --force").ok(),
+        "3 changed\n"
+    );
     store.line("workflow get ship").assert_failed("not found");
 }
 
@@ -79,9 +75,28 @@ fn a_workflow_needs_permissions_on_all_its_queues() {
         ),
         403
     );
+    // The leader serves the first filter, and a search the second.
+    for filter in [
+        json!({"queue": "shipping", "all": true}),
+        json!({"queue": "shipping", "since_ms": 1, "all": true}),
+    ] {
+        for (action, force) in [("CANCEL", false), ("DELETE", true)] {
+            let act = json!({"action": action, "filter": filter, "force": force}).to_string();
+            assert_eq!(
+                http_as(&store, "guest", "POST", "tasks:act", &act).0,
+                403,
+                "{act}"
+            );
+        }
+    }
     assert_eq!(
-        http_as(&store, "guest", "GET", "tasks/notify", "").1["state"],
-        "PENDING"
+        status("DELETE", "queues/shipping?with_tasks=true&force=true", ""),
+        403
+    );
+    let ship = http_as(&store, "guest", "GET", "tasks/ship", "").1;
+    assert_eq!(
+        [&ship["state"], &ship["cancelling"]],
+        [&json!("PENDING"), &json!(false)]
     );
 }
 
@@ -128,21 +143,21 @@ fn a_cleanup_step_runs_and_the_fan_out_after_it_stops() {
         3,
         "{shown}"
     );
-    let stuck = store.line("workflow list --state discarded").ok();
+    let failed = store.line("workflow list --state discarded").ok();
     assert!(
-        stuck.contains("notify") && stuck.contains("declined"),
-        "{stuck}"
+        failed.contains("notify") && failed.contains("declined"),
+        "{failed}"
     );
 
-    store.line("task retry charge").ok();
-    assert_eq!(state(&store, "invoice"), "PENDING");
-    for step in ["charge", "invoice", "ship", "notify"] {
-        settle(&store, step, "complete");
+    for retry in [
+        "task retry charge",
+        "task retry invoice",
+        "workflow retry ship",
+    ] {
+        store
+            .line(retry)
+            .assert_failed("STEP_FINAL: step charge is final");
     }
-    assert_eq!(
-        store.line("workflow list --json").json()["workflows"][0]["state"],
-        "COMPLETED"
-    );
 }
 
 #[test]
@@ -169,6 +184,18 @@ fn an_invalid_fan_out_is_rejected() {
         (
             json!({"id": "x", "cleanup": true, "needs_success": true}),
             "cannot be combined",
+        ),
+        (
+            json!({"id": "x", "cleanup": true, "always": true}),
+            "cannot be combined with always",
+        ),
+        (
+            json!({"id": "x", "cleanup": true, "expires_ms": 1_u64 << 41}),
+            "because it must run",
+        ),
+        (
+            json!({"id": "x", "parent": "last", "held": true}),
+            "requires parent and a delay",
         ),
     ] {
         let waiting = json!({"id": "b", "parent": "last", "waits_with": "a"});
@@ -205,12 +232,12 @@ fn a_redrive_does_not_undo_a_cancel() {
             "3 changed\n",
             "{cancel}"
         );
-        store.line("workflow delete ship").ok();
+        store.line("workflow delete ship --force").ok();
     }
 }
 
 #[test]
-fn a_routine_delete_spares_a_needed_result_and_an_erasure_stops_its_reader() {
+fn a_running_workflow_loses_a_step_only_by_force() {
     let store = Store::start();
     create(
         &store,
@@ -225,14 +252,30 @@ fn a_routine_delete_spares_a_needed_result_and_an_erasure_stops_its_reader() {
         let done = store.http("POST", "/v1/namespaces/default/tasks:act", &delete);
         assert_eq!((&done["tasks"], &done["spared"]), (&json!(0), &json!(1)));
     }
-    store
-        .line("queue delete a")
-        .assert_failed("results that a workflow needs");
+    for delete in [
+        "task delete a",
+        "task delete --queue a --label ada",
+        "queue delete a",
+        "queue delete a --with-tasks",
+    ] {
+        store.line(delete).assert_failed("or pass force");
+    }
     assert_eq!(state(&store, "sum"), "AVAILABLE");
 
-    store.line("task delete --queue a --label ada").ok();
-    assert_eq!(state(&store, "sum"), "CANCELLED");
-    store
-        .line("workflow retry sum")
-        .assert_failed("cannot resume");
+    store.line("queue delete a --with-tasks --force").ok();
+    store.line("task get sum").assert_failed("not found");
+}
+
+#[test]
+fn a_batch_with_a_parent_is_created_whole_or_not_at_all() {
+    let store = Store::start();
+    store.line("queue set q --max-length 2").ok();
+    let batch = json!({"tasks": [{"id": "sum"}, {"parent": "sum"}, {"parent": "sum"}]}).to_string();
+    let response = store.http(
+        "POST",
+        "/v1/namespaces/default/queues/q/tasks:batch",
+        &batch,
+    );
+    assert_eq!(response["reason"], "QUEUE_FULL", "{response}");
+    store.line("task get sum").assert_failed("not found");
 }

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use cluster::Signal;
 use taskstore_api::v1::TaskState::{Available, Completed};
+use taskstore_api::{Steps, v1};
 
 use crate::fixture::{Fixture, TIMEOUT, is_running, task};
 
@@ -13,6 +14,26 @@ const STUBBORN: &str = r#"
     echo $$ >> $id.started
     while [ -e log ] && [ ! -e $id.resume ]; do sleep 0.05; done
     exit 0"#;
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_cleanup_step_starts_once_the_cancelled_command_is_gone() -> Result<()> {
+    let it = Fixture::start(1).await?;
+    let _worker = it.work(&["-c2", "--", "sh", "-c", STUBBORN]).await?;
+    let [copy, unlock] = ["copy", "unlock"].map(|id| Steps::new("jobs", task(id, "")));
+    it.client
+        .create_workflow("default", copy.then(unlock.cleanup()))
+        .await?;
+    let copy = it.until_started("copy").await?;
+    it.cancel("unlock").await?;
+    it.until_started("unlock").await?;
+    assert!(!is_running(copy));
+    let has_let_go =
+        |it: &v1::Task| it.state() == v1::TaskState::Cancelled && it.lease_expirations == 0;
+    it.until_task("copy", has_let_go).await?;
+    it.resume("unlock")?;
+    it.until_state("unlock", Completed).await.map(drop)
+}
 
 #[tokio::test]
 #[ignore = "slow"]

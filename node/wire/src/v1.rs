@@ -2262,7 +2262,8 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Create"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order.
+        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order. But if any has a
+        /// parent, the batch is atomic: one task that cannot be created rejects the request.
         pub async fn create_batch(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CreateBatchRequest>,
@@ -2458,7 +2459,7 @@ pub mod tasks_client {
             self.inner.unary(req, path, codec).await
         }
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
-        /// its expiration.
+        /// its expiration. For a workflow step, this also retries the steps before it.
         pub async fn run(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::RunRequest>,
@@ -2480,7 +2481,8 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Run"));
             self.inner.unary(req, path, codec).await
         }
-        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
+        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it. For
+        /// a workflow step, this also cancels the steps before it, and spares cleanup steps.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CancelRequest>,
@@ -2504,7 +2506,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Cancel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a task in any state and frees its id.
+        /// Deletes a task in any state and frees its id. For a workflow's last step, this deletes all steps.
         pub async fn delete(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::DeleteRequest>,
@@ -2809,7 +2811,8 @@ pub mod tasks_server {
             tonic::Response<crate::v1::CreateResponse>,
             tonic::Status,
         >;
-        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order.
+        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order. But if any has a
+        /// parent, the batch is atomic: one task that cannot be created rejects the request.
         async fn create_batch(
             &self,
             request: tonic::Request<crate::v1::CreateBatchRequest>,
@@ -2876,7 +2879,7 @@ pub mod tasks_server {
             tonic::Status,
         >;
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
-        /// its expiration.
+        /// its expiration. For a workflow step, this also retries the steps before it.
         async fn run(
             &self,
             request: tonic::Request<crate::v1::RunRequest>,
@@ -2884,7 +2887,8 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
+        /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it. For
+        /// a workflow step, this also cancels the steps before it, and spares cleanup steps.
         async fn cancel(
             &self,
             request: tonic::Request<crate::v1::CancelRequest>,
@@ -2892,7 +2896,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Deletes a task in any state and frees its id.
+        /// Deletes a task in any state and frees its id. For a workflow's last step, this deletes all steps.
         async fn delete(
             &self,
             request: tonic::Request<crate::v1::DeleteRequest>,

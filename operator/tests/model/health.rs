@@ -203,7 +203,7 @@ fn a_store_that_is_down_names_the_action_that_brings_it_back() {
         (retire, "remove the label taskstore.dev/retired", true),
         (
             kill_nodes,
-            "the nodes or network of demo-1-1, demo-1-2, demo-1-3",
+            "demo-1-1, demo-1-2, demo-1-3 shortly, bring back their nodes or network",
             false,
         ),
         (

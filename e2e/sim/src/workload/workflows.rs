@@ -87,6 +87,7 @@ impl Client {
                 namespace: self.namespace.into(),
                 workflow: id.clone(),
                 action: action.into(),
+                force: action == Action::Delete,
                 ..Default::default()
             })
         };
@@ -121,12 +122,15 @@ impl Client {
                     }
                     self.act_on_steps(Action::Run, &[TaskState::Discarded], "")
                         .await?;
-                    if read().await?.state() == TaskState::Running && is_intact() {
+                    let workflow = read().await?;
+                    let goes_on =
+                        |it: &v1::Task| it.finished_ms == 0 && !it.cancelling && !it.cleanup;
+                    if workflow.steps.iter().any(goes_on) && is_intact() {
                         broken("a redrive has undone a cancel", &workflow);
                     }
                     break;
                 }
-                TaskState::Discarded if act(Action::Run).await?.tasks > 1 => {
+                TaskState::Discarded if act(Action::Run).await.is_ok_and(|it| it.tasks > 1) => {
                     reach(Milestone::WorkflowResumed)
                 }
                 _ => {}
@@ -203,7 +207,9 @@ impl Client {
             ..Default::default()
         };
         let steps = self.client.call(list).await?.tasks;
-        let is_live = |it: &v1::Task| it.finished_ms == 0 || it.state() == TaskState::Discarded;
+        let is_live = |it: &v1::Task| {
+            it.finished_ms == 0 || it.state() == TaskState::Discarded && !it.step_final
+        };
         if steps.iter().any(is_live) && is_intact() {
             fail(
                 Invariant::Workflows.broken(format!("a live workflow has lost its id: {steps:?}")),
@@ -291,7 +297,7 @@ impl Client {
 
 fn steps(name: &str) -> Steps {
     let step = |kind: &&str| {
-        let expires = fastrand::u8(..12) == 0;
+        let expires = fastrand::u8(..12) == 0 && *kind != CLEANUP;
         let task = v1::NewTask {
             id: format!("{name}-{kind}"),
             kind: (*kind).into(),
@@ -326,7 +332,11 @@ fn check(workflow: &v1::Workflow) {
         };
         let earlier = || workflow.steps.iter().filter(|it| stage(it) <= previous);
         let is_released = step.lease_token != 0 || step.state() == TaskState::Available;
-        if is_released && !step.cleanup && earlier().any(|it| it.state() != TaskState::Completed) {
+        let is_in_the_way = |it: &v1::Task| match step.cleanup {
+            true => it.finished_ms == 0,
+            false => it.state() != TaskState::Completed,
+        };
+        if is_released && earlier().any(is_in_the_way) {
             broken("a step can start too early", workflow);
         }
         if step.state() == TaskState::Pending && earlier().all(|it| it.finished_ms != 0) {

@@ -71,6 +71,7 @@ async fn delete_queues(store: &Store) -> Result<()> {
             namespace: listed.namespace,
             queue: listed.queue,
             with_tasks: true,
+            force: true,
         };
         store.call(delete).await.context("delete a queue")?;
     }
@@ -241,23 +242,22 @@ async fn workflow(queue: &Queue<'_>) -> Result<()> {
     fail_and_retry(queue, &last, &[], &first).await
 }
 
-/// Like `workflow`, with three parallel steps in between. One is a cleanup step, which runs despite the failure.
+/// Like `workflow`, with three parallel steps in between.
 async fn fan_out(queue: &Queue<'_>) -> Result<()> {
-    let step = |parent: &str, waits_with: &str, cleanup: bool| v1::NewTask {
+    let step = |parent: &str, waits_with: &str| v1::NewTask {
         parent: parent.into(),
         waits_with: waits_with.into(),
-        cleanup,
-        needs_success: !cleanup,
+        needs_success: true,
         ..new_task()
     };
-    let last = step("", "", false);
-    let left = step(&last.id, "", false);
-    let [right, cleanup] = [false, true].map(|cleanup| step(&last.id, &left.id, cleanup));
+    let last = step("", "");
+    let left = step(&last.id, "");
+    let [middle, right] = [(); 2].map(|()| step(&last.id, &left.id));
     let first = v1::NewTask {
         parent: left.id.clone(),
         ..new_task()
     };
-    fail_and_retry(queue, &last, &[&left, &right, &cleanup], &first).await
+    fail_and_retry(queue, &last, &[&left, &middle, &right], &first).await
 }
 
 async fn fail_and_retry(
@@ -271,9 +271,6 @@ async fn fail_and_retry(
     let written = queue.store.call(transaction(creates)).await?;
     ensure!(written.done, "not committed: {written:?}");
     let discard = async |task: v1::Task, lease: v1::Lease| {
-        if task.cleanup {
-            return queue.complete(lease).await.map(drop);
-        }
         ensure!(task.id == first.id, "a step ran after a failure: {task:?}");
         let request = v1::FailRequest {
             lease: Some(lease),

@@ -22,6 +22,8 @@ pub trait Flags: Clone + Send + Sync + 'static {
     const POSITIONAL: &[&str] = &[];
     /// Fields that the command does not offer, or handles itself.
     const OMITTED: &[&str] = &[];
+    /// Fields that the store rejects in this use of the message.
+    const NOT_APPLICABLE: &[&str] = &[];
     /// Whether every flag takes a value as in an `apply` file, so that it can also be reset.
     const IS_SETTINGS: bool = false;
 }
@@ -59,7 +61,8 @@ impl<O: Flags> Fields<O> {
 
 fn fields<O: Flags>() -> impl Iterator<Item = &'static Field> {
     let fields = protocol::message(O::Of::NAME).fields.iter();
-    fields.filter(|field| field.name != "namespace" && !O::OMITTED.contains(&field.name))
+    let left_out = [&["namespace"], O::OMITTED, O::NOT_APPLICABLE];
+    fields.filter(move |field| !left_out.iter().any(|names| names.contains(&field.name)))
 }
 
 /// Returns the clap ids of the flags.

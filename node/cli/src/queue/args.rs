@@ -55,9 +55,12 @@ pub enum Action {
     Delete {
         #[command(flatten)]
         on: Targets,
-        /// Also delete unfinished tasks, and results that a workflow needs. Without it, a queue that has any is not deleted.
+        /// Also delete unfinished tasks. Without it, a queue that has any is not deleted.
         #[arg(long)]
         with_tasks: bool,
+        /// Also delete the running and stuck workflows that have steps in the queue. Their cleanup steps do not run.
+        #[arg(long, requires = "with_tasks")]
+        force: bool,
     },
 }
 

@@ -63,17 +63,8 @@ pub struct Template;
 
 impl Flags for Template {
     type Of = v1::NewTask;
-    const OMITTED: &[&str] = &[
-        "id",
-        "payload",
-        "not_before_ms",
-        "delay_ms",
-        "parent",
-        "needs_success",
-        "cleanup",
-        "waits_with",
-        "expires_ms",
-    ];
+    const OMITTED: &[&str] = &["payload"];
+    const NOT_APPLICABLE: &[&str] = server::protocol::NOT_IN_SCHEDULES;
 }
 
 impl Set {

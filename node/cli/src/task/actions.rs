@@ -18,9 +18,9 @@ const FINISHED: [TaskState; 3] = [
     TaskState::Cancelled,
 ];
 
-pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result<()> {
+pub async fn run(store: &Session, on: Targets, action: Action, force: bool) -> anyhow::Result<()> {
     let Some(queue) = on.queue else {
-        return by_id(store, on.ids, action).await;
+        return by_id(store, on.ids, action, force).await;
     };
     ensure!(
         action == Action::Run || on.all || on.dry_run || on.filter != Filter::default(),
@@ -43,7 +43,7 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         report_retrying(store, &wide).await;
     }
     if on.dry_run {
-        let count = count(store, &filter, action).await?;
+        let count = count(store, &filter, action, force).await?;
         store.print(&count, |it| {
             println!(
                 "{} would change, {} of them unfinished",
@@ -52,11 +52,11 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         });
         if count.spared > 0 && action == Action::Delete {
             eprintln!(
-                "{} more are needed by a workflow, and go only if the tasks that need them do",
+                "{} more are steps of running or stuck workflows, which only --force deletes",
                 count.spared
             );
         }
-        if count.needed > 0 {
+        if count.needed > 0 && !force {
             eprintln!(
                 "warning: a workflow still needs {} of them, and may not finish without them",
                 count.needed
@@ -65,14 +65,16 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         return Ok(());
     }
     let can_ask = !on.yes && confirm::can_ask();
-    let confirmed = match action == Action::Delete && can_ask && !is_finished_only(&filter) {
-        true => confirm_delete(store, &filter).await?,
-        false => None,
-    };
+    let confirmed =
+        match action == Action::Delete && can_ask && (force || !is_finished_only(&filter)) {
+            true => confirm_delete(store, &filter, force).await?,
+            false => None,
+        };
     let mut request = v1::ActRequest {
         namespace: store.namespace.clone(),
         filter: Some(filter),
         action: action.into(),
+        force,
         max_revision: confirmed.map(|count| count.revision),
         max_lease_token: confirmed.map(|count| count.max_lease_token),
         ..Default::default()
@@ -89,7 +91,7 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
         (all.needed, all.spared) = (all.needed + next.needed, next.spared);
     }
     if let Some(count) = confirmed {
-        all.spared += count.spared;
+        all.spared = all.spared.max(count.spared);
         if let left @ 1.. = count.tasks.saturating_sub(all.tasks) {
             eprintln!("left out {left} tasks that have changed since they were counted");
         }
@@ -97,16 +99,16 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     store.print(&all, |all| println!("{} changed", all.tasks));
     if all.spared > 0 && action == Action::Run {
         eprintln!(
-            "skipped {} expired tasks; to run them anyway, give their ids or `--error expired`",
+            "skipped {} expired tasks and final steps; to run expired tasks anyway, give their ids or `--error expired`",
             all.spared
         );
     } else if all.spared > 0 {
         eprintln!(
-            "spared {} tasks that a workflow still needs; `taskstore workflow delete` deletes a whole workflow",
+            "spared {} steps of running or stuck workflows; cancel those and wait, or add --force",
             all.spared
         );
     }
-    if all.needed > 0 {
+    if all.needed > 0 && !force {
         eprintln!(
             "warning: a workflow still needed {} of them, and may not finish without them",
             all.needed
@@ -116,7 +118,12 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
 }
 
 /// Stops at the first id that is rejected.
-async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Result<()> {
+async fn by_id(
+    store: &Session,
+    ids: Vec<String>,
+    action: Action,
+    force: bool,
+) -> anyhow::Result<()> {
     let client = &store.client;
     for id in ids {
         let print = |settled: &v1::SettleResponse| match action {
@@ -127,7 +134,15 @@ async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Res
         let (namespace, id) = (store.namespace.clone(), id.clone());
         let settled = match action {
             Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
-            Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
+            Action::Delete => {
+                client
+                    .delete(v1::DeleteRequest {
+                        namespace,
+                        id,
+                        force,
+                    })
+                    .await
+            }
             _ => client.run(v1::RunRequest { namespace, id }).await,
         };
         let settled = settled?;
@@ -155,7 +170,7 @@ fn with_finish_times(mut filter: v1::Filter, action: Action) -> v1::Filter {
 
 /// Says nothing if the caller may not read.
 async fn report_spared(store: &Session, wide: &v1::Filter, action: Action) {
-    let spared = count(store, wide, action)
+    let spared = count(store, wide, action, false)
         .await
         .map_or(0, |it| it.unfinished);
     if spared > 0 {
@@ -173,7 +188,7 @@ async fn report_retrying(store: &Session, wide: &v1::Filter) {
     };
     if let Ok(v1::CountResponse {
         tasks: tasks @ 1.., ..
-    }) = count(store, &retrying, Action::Run).await
+    }) = count(store, &retrying, Action::Run, false).await
     {
         eprintln!(
             "{tasks} retrying tasks are left out; --state retrying,dead-lettered selects them too"
@@ -190,25 +205,33 @@ async fn count(
     store: &Session,
     filter: &v1::Filter,
     action: Action,
+    force: bool,
 ) -> Result<v1::CountResponse, CallError> {
     let request = v1::CountRequest {
         namespace: store.namespace.clone(),
         filter: Some(filter.clone()),
         action: action.into(),
+        force,
     };
     store.client.count(request).await
 }
 
-/// Returns the count that the delete must not exceed, if the caller may count. Asks only about unfinished tasks.
+/// Returns the count that the delete must not exceed, if the caller may count. Asks only about unfinished work.
 async fn confirm_delete(
     store: &Session,
     filter: &v1::Filter,
+    force: bool,
 ) -> anyhow::Result<Option<v1::CountResponse>> {
-    let count = match count(store, filter, Action::Delete).await {
+    let count = match count(store, filter, Action::Delete, force).await {
         Err(error) if error.reason() == "NOT_ALLOWED" => None,
         count => Some(count?),
     };
     let tasks = match count {
+        Some(it) if force && it.needed > 0 => format!(
+            "the whole workflows of {} steps, without their cleanup, and {} other tasks",
+            it.needed,
+            it.tasks - it.needed
+        ),
         Some(it) if it.unfinished == 0 => return Ok(count),
         Some(it) => format!(
             "{} unfinished and {} finished tasks",

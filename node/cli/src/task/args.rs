@@ -20,7 +20,7 @@ const RETRY_HELP: &str =
     "Without --state, --error or --fingerprint, --queue selects only discarded tasks.";
 const DELETE_HELP: &str = "--since selects only finished tasks, and so does --before without --state, --error or --fingerprint. See --include-unfinished.
 
-A delete by state and time spares the steps that a workflow still needs, also with --state and --kind. With --state and --label or --group, it spares them only while the workflow is unfinished. Any other filter deletes them, and reports how many.";
+A delete spares the steps of running and stuck workflows. See --force.";
 const FAILURES_HELP: &str = "To retry the tasks of one cause: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`, with the same filter options";
 
 #[derive(Debug, Clone, Subcommand)]
@@ -50,11 +50,17 @@ pub enum Action {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Cancel tasks. A running task loses its lease. To cancel a whole workflow, use `taskstore workflow cancel`.
+    /// Cancel tasks. A running task loses its lease. A workflow step is cancelled with the steps before it.
     Cancel(Targets),
     /// Delete tasks in any state. Their ids can be reused.
     #[command(after_help = DELETE_HELP)]
-    Delete(Targets),
+    Delete {
+        /// Delete the whole workflow of each step, even a running or stuck one. Its cleanup steps do not run.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        on: Targets,
+    },
     /// Show a task.
     #[command(alias = "show")]
     Get {

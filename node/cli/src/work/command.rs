@@ -11,7 +11,7 @@ use std::{env, io};
 use anyhow::{Context, ensure};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
-use taskstore_api::{Failure, v1};
+use taskstore_api::{Busy, Failure, v1};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::sync::{Notify, OwnedSemaphorePermit, oneshot};
@@ -61,8 +61,8 @@ impl CommandLine {
         })
     }
 
-    /// Dropping the future terminates the command. The permit is held until it has exited.
-    pub async fn run(&self, task: &v1::Task, permit: OwnedSemaphorePermit) -> Reply {
+    /// Dropping the future terminates the command. `held` is dropped once it has exited.
+    pub async fn run(&self, task: &v1::Task, held: (OwnedSemaphorePermit, Busy)) -> Reply {
         let mut command = Command::new(&self.program);
         command
             .args(&self.arguments)
@@ -93,7 +93,7 @@ impl CommandLine {
                     let _ = tokio::join!(terminate(group), running);
                 }
             }
-            drop((guarded, permit));
+            drop((guarded, held));
         });
         reply.await.expect("the spawned task does not panic")
     }

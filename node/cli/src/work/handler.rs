@@ -69,7 +69,7 @@ impl Handler {
         };
         let call = async {
             match &self.app {
-                App::Command(command) => command.run(task, permit).await,
+                App::Command(command) => command.run(task, (permit, context.busy())).await,
                 App::Http(endpoint) => endpoint.post(task, hold_until).await,
             }
         };

@@ -69,8 +69,8 @@ def test_workflow_with_exist_ok_is_created_once(backend: Backend) -> None:
     deliveries = [driver.send("create_workflow", steps=steps, exist_ok=True) for _ in range(3)]
     assert {driver.value(one) for one in deliveries} == {"order-7"}
     assert len(backend.run("order-7")) == 4
-    # Any of its own ids counts, because the last step may have expired first.
-    assert backend.create("order-7", "later", exist_ok=True) == "later"
+    steps = nodes("order-7", "later")
+    assert "order-7" in driver.error("create_workflow", steps=steps, exist_ok=True)["message"]
     assert "not found" in driver.error("get", id="later")["message"].lower().replace("_", " ")
 
 

@@ -2,15 +2,13 @@
 
 import pytest
 
-from harness.driver import Driver, as_json
+from harness.driver import LEASE_MS, Driver, as_json
 from harness.faults import lose_response
 from harness.proxy import Proxy
 from harness.store import Store
-from harness.wait import until
 from harness.workflows import nodes, step
 
 ALL_ALWAYS = nodes(step("charge", unique_key="cart-7"), step("report", always=True))
-"""No step of this workflow needs a flag to wait."""
 
 
 def test_workflow_stops_at_a_failed_step_and_resumes(driver: Driver, store: Store) -> None:
@@ -20,13 +18,14 @@ def test_workflow_stops_at_a_failed_step_and_resumes(driver: Driver, store: Stor
     for one in parts[1:]:
         driver.call("complete", id=one, result=as_json(one))
     driver.call("cancel", id=parts[0])
+    assert driver.error("complete", id=parts[0], result=as_json(1))["reason"] == "LEASE_LOST"
     ship = store.task("ship")
     assert (ship["state"], ship["error"]) == (
         "CANCELLED",
         f"the workflow stopped: step {parts[0]} did not complete",
     )
     assert store.task("notify")["state"] == "AVAILABLE"
-    assert driver.error("run_now", id="ship")["reason"] == "WRONG_STATE"
+    assert store.task("ship")["failed_step"] == parts[0]
 
     assert driver.call("act_on_workflow", id="notify", action="RUN") == 2
     assert [task["id"] for task in driver.claim(max_tasks=9)] == parts[:1]
@@ -64,21 +63,47 @@ def test_taken_unique_key_rejects_a_workflow_of_always_steps(
 def test_workflow_of_always_steps_is_resent_safely(driver: Driver, store: Store, proxy: Proxy) -> None:
     proxy.inject("write", lose_response)
     assert driver.call("create_workflow", steps=ALL_ALWAYS) == "report"
-    assert [store.task(one)["needs_success"] for one in ("charge", "report")] == [True, False]
+    assert [store.task(one)["always"] for one in ("charge", "report")] == [False, True]
     assert store.stats()["created_total"] == 2
 
 
-def test_cancel_warns_if_the_workflow_continues(driver: Driver, store: Store) -> None:
-    store.create("plain")
-    driver.call("create_workflow", steps=nodes("reserve", "book"))
-    driver.call("create_workflow", steps=nodes("charge", "ship", "tell"))
-    for one in "plain", "reserve", "tell":
-        driver.call("cancel", id=one)
-    until(lambda: "tell" in driver.stderr, "the warning")
-    assert driver.stderr.lower().replace("_", "").count("use cancelworkflow") == 1
-    assert store.task("charge")["state"] == "AVAILABLE"
-    assert driver.call("cancel_workflow", id="tell") == 2
-    assert driver.claim() == []
+def test_cleanup_waits_for_a_cancelled_handler(driver: Driver, store: Store, proxy: Proxy) -> None:
+    steps = nodes(step("charge", kind="slow"), "ship", step("refund", cleanup=True))
+    driver.call("create_workflow", steps=steps)
+    driver.work(scripts={"": {}, "slow": {"hold": "stubborn"}}, concurrency=2, lease_ms=LEASE_MS // 3)
+    driver.until_event("started", id="charge")
+    driver.call("cancel", id="refund")
+    # More renewals than one lease lasts.
+    proxy.until_seen("extend", count=len(proxy.seen("extend")) + 5)
+    assert (store.task("charge")["cancelling"], store.task("refund")["state"]) == (True, "PENDING")
+    driver.call("finish", id="charge")
+    store.until_state("refund", "COMPLETED")
+    assert (store.task("charge")["state"], store.task("charge")["lease_expirations"]) == ("CANCELLED", 0)
+    assert [event["id"] for event in driver.events("started")] == ["charge", "refund"]
+
+
+def test_cancel_reaches_the_handler_of_a_step(driver: Driver, store: Store) -> None:
+    driver.call("create_workflow", steps=nodes(step("charge", kind="slow"), step("refund", cleanup=True)))
+    driver.work(scripts={"": {}, "slow": {"hold": "cancellable"}}, lease_ms=600_000)
+    driver.until_event("started", id="charge")
+    assert driver.call("cancel_workflow", id="charge") == 1
+    driver.until_event("cancelled", id="charge")
+    store.until_state("refund", "COMPLETED")
+
+
+def test_running_workflow_is_deleted_only_by_force(driver: Driver, store: Store) -> None:
+    driver.call("create_workflow", steps=nodes("charge", "ship"))
+    assert driver.error("act_on_workflow", id="ship", action="DELETE")["reason"] == "WRONG_STATE"
+    assert driver.call("act_on_workflow", id="ship", action="DELETE", force=True) == 2
+    assert store.stats()["available"] == 0
+
+
+def test_workflows_take_a_group_and_labels_and_are_listed_by_them(driver: Driver, store: Store) -> None:
+    driver.call("create_workflow", steps=nodes("charge", "ship"), group="acme", labels=["order=7"])
+    driver.call("create_workflow", steps=nodes({}, "other"), group="globex")
+    assert (store.task("charge")["group"], store.task("charge")["labels"]) == ("acme", ["order=7"])
+    assert [one["id"] for one in driver.call("workflows", group="globex")] == ["other"]
+    assert [one["id"] for one in driver.call("workflows", labels=["order=7"])] == ["ship"]
 
 
 def test_workflows_are_listed_by_status(driver: Driver, store: Store) -> None:
@@ -100,7 +125,7 @@ def test_workflows_are_listed_by_status(driver: Driver, store: Store) -> None:
         assert driver.call("workflow_status", id=status) == [status, failing, failing and "declined"]
 
 
-def test_retry_resumes_every_branch_without_repeating_the_cleanup(driver: Driver) -> None:
+def test_step_cannot_be_retried_after_its_cleanup(driver: Driver) -> None:
     steps = nodes("charge", step("unlock", cleanup=True), ["ship", "invoice"], "notify")
     driver.call("create_workflow", steps=steps)
 
@@ -112,10 +137,9 @@ def test_retry_resumes_every_branch_without_repeating_the_cleanup(driver: Driver
     driver.call("cancel", id="charge")
     complete("unlock")
     complete()
-    driver.call("run_now", id="charge")
-    complete("charge")
-    complete("ship", "invoice")
-    complete("notify")
+    assert driver.error("run_now", id="charge")["reason"] == "STEP_FINAL"
+    assert driver.error("act_on_workflow", id="notify", action="RUN")["reason"] == "STEP_FINAL"
+    complete()
 
 
 def test_stuck_workflows_are_listed_until_cancelled(driver: Driver, store: Store) -> None:

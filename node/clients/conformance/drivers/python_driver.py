@@ -178,12 +178,16 @@ class Driver:
                 return {"paused": found.paused, "max_concurrency": found.settings["max_concurrency"] or 0}
             case "create_workflow":
                 parts = [steps(queue, node) for node in command["steps"]]
-                return await store.create_workflow(*parts, exist_ok=command.get("exist_ok", False))
+                return await store.create_workflow(
+                    *parts, **given(command, exist_ok="exist_ok", group="group", labels="labels")
+                )
             case "child_results":
                 return await TypedQueue(queue, kind=command.get("kind", "")).child_results(store, task_id)
             case "workflows":
                 fields = "id", "state", "failed_step", "status", "failing_step"
-                workflows = await store.workflows(**given(command, states="state", statuses="status"))
+                workflows = await store.workflows(
+                    **given(command, states="state", statuses="status", group="group", labels="labels")
+                )
                 return [{field: getattr(one, field) for field in fields} for one in workflows]
             case "workflow_status":
                 workflow = await store.workflow(task_id)
@@ -196,7 +200,9 @@ class Driver:
                 workflow = await store.workflow(task_id)
                 return [workflow.id, workflow.state, len(workflow.steps)]
             case "act_on_workflow":
-                return await store.act_on_workflow(command["action"], task_id)
+                return await store.act_on_workflow(
+                    command["action"], task_id, **given(command, force="force")
+                )
             case "set_group_rate":
                 await store.set_queue(
                     queue, group_rate_limit=1, group_rate_period=command["every_ms"] / 1_000

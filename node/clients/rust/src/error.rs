@@ -47,6 +47,11 @@ impl CallError {
         self.reason == "LEASE_LOST" || self.reason == "TASK_NOT_FOUND"
     }
 
+    /// Whether the lease is that of a cancelled step. Its workflow waits while the lease is extended.
+    pub(crate) fn is_cancelled_step(&self) -> bool {
+        self.facts.iter().any(|(name, _)| name == "cancelled")
+    }
+
     /// Creates an error that originates in the client.
     pub(crate) fn local(code: Code, reason: &str, message: String) -> CallError {
         CallError {
@@ -161,6 +166,7 @@ pub(crate) fn mark_outcomes_unknown(batch: &mut v1::CreateBatchResponse) {
                 code: Code::DeadlineExceeded.into(),
                 reason: "OUTCOME_UNKNOWN".to_owned(),
                 message: unknown_outcome_message(&error.message),
+                cancelled: false,
             };
         }
     }

@@ -26,6 +26,8 @@ pub(crate) enum Extension {
     Granted,
     /// The lease may still be held.
     Failed,
+    /// The task is a cancelled step. The lease is extended, but only to wait for the handler.
+    Cancelled,
     Lost,
 }
 
@@ -45,6 +47,11 @@ impl Heartbeat {
         self.renewed_at + self.duration / 3
     }
 
+    fn renew(&mut self, sent: Instant) {
+        self.renewed_at = sent;
+        self.deadline = sent + self.duration * self.deadline_thirds / 3;
+    }
+
     /// Extends the lease once. After a failure, it waits until a retry is due.
     pub async fn extend(
         &mut self,
@@ -60,9 +67,12 @@ impl Heartbeat {
         match timeout_at(self.deadline, client.extend(request)).await {
             Ok(Ok(extended)) => {
                 self.duration = Duration::from_millis(extended.lease_ms);
-                self.renewed_at = sent;
-                self.deadline = sent + self.duration * self.deadline_thirds / 3;
+                self.renew(sent);
                 Extension::Granted
+            }
+            Ok(Err(error)) if error.is_cancelled_step() => {
+                self.renew(sent);
+                Extension::Cancelled
             }
             Ok(Err(error)) if !error.is_lease_lost() => {
                 let (id, key) = (&self.lease.id, &self.lease.key);

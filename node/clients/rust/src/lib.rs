@@ -47,7 +47,7 @@ pub use records::{Record, Records};
 pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
 pub use taskstore_wire::{INCARNATION_HEADER, STORE_HEADER, admin, frames, quiet, tls};
 pub use typed_queue::TypedQueue;
-pub use worker::{Context, Failure, Health, Outcome, Router, Worker};
+pub use worker::{Busy, Context, Failure, Health, Outcome, Router, Worker};
 pub use workflow::Steps;
 
 /// Locks a mutex, ignoring poisoning. Every critical section in this crate leaves its value valid at each step.

@@ -40,6 +40,7 @@ fn running(namespace: &str, queue: &str, new: v1::NewTask) -> v1::Task {
         parent: new.parent,
         needs_success: new.needs_success,
         cleanup: new.cleanup,
+        always: new.always,
         waits_with: new.waits_with,
         labels: new.labels,
         timeout_ms: new.timeout_ms,

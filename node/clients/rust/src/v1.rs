@@ -298,15 +298,15 @@ impl crate::TaskStoreClient {
     pub async fn check_leases(&self, request: CheckLeasesRequest) -> Result<CheckLeasesResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses its expiration.
+    /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses its expiration. For a workflow step, this also retries the steps before it.
     pub async fn run(&self, request: RunRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it.
+    /// Cancels a task. If it is running, its worker loses the lease. If it is dead-lettered, a bulk retry skips it. For a workflow step, this also cancels the steps before it, and spares cleanup steps.
     pub async fn cancel(&self, request: CancelRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Deletes a task in any state and frees its id.
+    /// Deletes a task in any state and frees its id. For a workflow's last step, this deletes all steps.
     pub async fn delete(&self, request: DeleteRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }

@@ -21,7 +21,6 @@ pub struct Steps {
 struct Step {
     queue: String,
     task: v1::NewTask,
-    always: bool,
     has_explicit_id: bool,
 }
 
@@ -35,7 +34,6 @@ impl Steps {
         let step = Step {
             queue: queue.into(),
             task,
-            always: false,
             has_explicit_id,
         };
         Steps { steps: vec![step] }
@@ -51,7 +49,7 @@ impl Steps {
     /// Makes each of these steps handle a failure before it: the step runs, and the workflow goes on.
     pub fn always(mut self) -> Steps {
         for step in &mut self.steps {
-            (step.always, step.task.needs_success) = (true, false);
+            (step.task.always, step.task.needs_success) = (!step.task.cleanup, false);
         }
         self
     }
@@ -59,7 +57,28 @@ impl Steps {
     /// Makes each of these steps run even after a failure, which still stops the steps after it.
     pub fn cleanup(mut self) -> Steps {
         for step in &mut self.steps {
-            (step.task.cleanup, step.task.needs_success) = (true, false);
+            let task = &mut step.task;
+            (task.cleanup, task.always, task.needs_success) = (true, false, false);
+        }
+        self
+    }
+
+    /// Sets the group of each of these steps that has none.
+    pub fn group(mut self, group: &str) -> Steps {
+        for step in self.steps.iter_mut().filter(|it| it.task.group.is_empty()) {
+            step.task.group = group.into();
+        }
+        self
+    }
+
+    /// Adds a label to each of these steps.
+    pub fn label(mut self, label: &str) -> Steps {
+        for step in self
+            .steps
+            .iter_mut()
+            .filter(|it| it.task.labels.iter().all(|own| own != label))
+        {
+            step.task.labels.push(label.into());
         }
         self
     }
@@ -79,8 +98,8 @@ impl Steps {
             |step: &&mut Step| !parents.contains(&step.task.id) && step.task.waits_with.is_empty();
         // A task has one parent, so the other first steps wait with that.
         let mut parent = String::new();
-        for Step { task, always, .. } in later.steps.iter_mut().filter(is_first) {
-            task.needs_success = !*always && !task.cleanup;
+        for Step { task, .. } in later.steps.iter_mut().filter(is_first) {
+            task.needs_success = !task.always && !task.cleanup;
             task.waits_with.clone_from(&parent);
             if parent.is_empty() {
                 parent.clone_from(&task.id);
@@ -119,19 +138,6 @@ impl Steps {
                 ))
             }
         }
-    }
-
-    /// Flags a first step if no step has a flag, or the store would take the steps for plain dependencies.
-    fn marked(mut self) -> Steps {
-        let has_flag = |Step { task, .. }: &Step| {
-            task.needs_success || task.cleanup || !task.waits_with.is_empty()
-        };
-        if !self.steps.iter().any(has_flag)
-            && let [_, .., first] = &mut self.steps[..]
-        {
-            first.task.needs_success = true;
-        }
-        self
     }
 
     /// Returns the effects that create the steps as part of a transaction.
@@ -177,14 +183,14 @@ impl TaskStoreClient {
         let id = steps.last()?.task.id.clone();
         let request = v1::WriteRequest {
             namespace: namespace.into(),
-            effects: steps.marked().into_effects()?,
+            effects: steps.into_effects()?,
             ..Default::default()
         };
         self.write(request).await.map(|_| id)
     }
 
-    /// Like [`create_workflow`](Self::create_workflow), but succeeds without creating anything if the id of a step
-    /// exists, as when a webhook is delivered twice. The last step needs an explicit id.
+    /// Like [`create_workflow`](Self::create_workflow), but succeeds without creating anything if the last step's id
+    /// exists, as when a webhook is delivered twice. That id must be explicit.
     pub async fn ensure_workflow(
         &self,
         namespace: &str,
@@ -197,24 +203,18 @@ impl TaskStoreClient {
             ));
         }
         let id = last.task.id.clone();
-        let ids = BTreeSet::from_iter(steps.steps.iter().map(|step| step.task.id.clone()));
         // A recorder rejects no duplicates itself.
-        if self
-            .recorder()
-            .is_some_and(|it| ids.iter().any(|id| it.has_task(id)))
-        {
+        if self.recorder().is_some_and(|it| it.has_task(&id)) {
             return Ok(id);
         }
-        // A taken unique key is a duplicate too, but of another task.
-        let is_own = |(fact, value): &(String, String)| fact == "id" && ids.contains(value);
+        let is_own = |(fact, value): &(String, String)| fact == "id" && *value == id;
         match self.create_workflow(namespace, steps).await {
             Err(error) if error.reason() == "DUPLICATE" && error.facts.iter().any(is_own) => Ok(id),
             created => created,
         }
     }
 
-    /// Cancels all steps of the workflow that a task belongs to, and returns the number of steps changed.
-    /// [`cancel`](Self::cancel) with a workflow's id cancels only its last step.
+    /// Stops the workflow that a task belongs to, and runs its cleanup steps. Returns the number of steps cancelled.
     pub async fn cancel_workflow(&self, namespace: &str, id: &str) -> Result<u64, CallError> {
         let request = v1::ActRequest {
             namespace: namespace.into(),

@@ -53,6 +53,8 @@ type Command = Record<"call" | "queue" | "to" | "id" | "name" | "key" | "prefix"
     queues?: string[];
     steps: WorkflowNode[];
     exist_ok?: boolean;
+    force?: boolean;
+    labels?: string[];
     overridden?: boolean;
     by_kind?: boolean;
     tasks: { payload: Data; id?: string }[];
@@ -235,15 +237,18 @@ const calls: Record<string, (command: Command) => unknown> = {
     const { paused, settings } = await store.queue(queue);
     return { paused, max_concurrency: settings.maxConcurrency ?? 0 };
   },
-  create_workflow: ({ queue, steps, exist_ok }) =>
-    store.createWorkflow(toSteps(queue, { chain: steps }), { existOk: exist_ok }),
+  create_workflow: ({ queue, steps, exist_ok, group, labels }) =>
+    store.createWorkflow(toSteps(queue, { chain: steps }), { existOk: exist_ok, group, labels }),
   child_results: ({ queue: name, kind, id }) => store.childResults(queue(name, { kind }), id),
-  workflows: ({ state, status }) =>
-    collect(store.workflows(given({ states: state && [state], statuses: status && [status] })), (one) => ({
-      ...one,
-      failed_step: one.failedStep,
-      failing_step: one.failingStep,
-    })),
+  workflows: ({ state, status, group, labels }) =>
+    collect(
+      store.workflows(given({ states: state && [state], statuses: status && [status], group, labels })),
+      (one) => ({
+        ...one,
+        failed_step: one.failedStep,
+        failing_step: one.failingStep,
+      }),
+    ),
   workflow_status: ({ id }) => store.workflow(id).then((one) => [one.status, one.failingStep, one.failingError]),
   cancel_workflow: ({ id }) => store.cancelWorkflow(id),
   children: async ({ id }) => (await store.children(id)).map((task) => [task.id, task.result]),
@@ -251,7 +256,7 @@ const calls: Record<string, (command: Command) => unknown> = {
     const workflow = await store.workflow(id);
     return [workflow.id, workflow.state, workflow.steps.length];
   },
-  act_on_workflow: ({ action, id }) => store.actOnWorkflow(action, id),
+  act_on_workflow: ({ action, id, force }) => store.actOnWorkflow(action, id, { force }),
   set_group_rate: ({ queue, every_ms }) => store.setQueue(queue, { groupRateLimit: 1, groupRatePeriodMs: every_ms }),
   set_group: ({ queue, group, max_concurrency, rate_limit, every_ms }) =>
     store

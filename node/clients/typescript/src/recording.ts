@@ -4,8 +4,9 @@ import { isDeepStrictEqual } from "node:util";
 import { StoreError } from "./errors.js";
 import type { Settle } from "./outcome.js";
 import type { Body } from "./protocol/codec.js";
-import { checkNewTask, checkSettings, withStartTime } from "./protocol/limits.js";
+import { rejection } from "./protocol/rejection.js";
 import { decodeNewTask, type CreateResponseJson, type NewTaskJson, type TaskJson } from "./protocol/v1.js";
+import { withStartTime } from "./task.js";
 
 export interface Request {
   method: string;
@@ -50,7 +51,6 @@ export class Recording {
   readonly #settings = new Map<string, Body>();
 
   create(queue: string, task: NewTaskJson): CreateResponseJson {
-    checkNewTask(queue, task);
     const known = this.#byId.get(task.id);
     if (known && !isRepeat(known, queue, task)) throw duplicate(task.id);
     if (known) return { id: task.id, revision: known.revision, existed: true };
@@ -87,9 +87,10 @@ export class Recording {
       const failed = this.#failures(task);
       const [cause] = failed;
       task.children_failed = failed.length;
-      if (cause && task.needs_success) {
-        const error = `the workflow stopped: step ${cause.id} did not complete`;
-        Object.assign(task, { state: "CANCELLED", error: cause.state === "CANCELLED" ? cause.error : error });
+      if (cause && !task.always && !task.cleanup) {
+        const failed_step = cause.failed_step ?? cause.id;
+        const error = `the workflow stopped: step ${failed_step} did not complete`;
+        Object.assign(task, { state: "CANCELLED", cause: "FAILED_STEP", failed_step, error });
       } else {
         yield task;
       }
@@ -105,7 +106,11 @@ export class Recording {
 
   /** Applies a JSON merge patch. Resetting a rate limit also resets its period. */
   #update(key: string, patch: Body): Body {
-    checkSettings(patch);
+    const [field, bound] = [
+      Object.keys(patch).find((it) => patch[it] === 0),
+      "must not be 0; null restores the default",
+    ];
+    if (field) throw rejection("INVALID_FIELD", `${field} ${bound}`, { field, bound });
     const settings = this.#settings.getOrInsert(key, {});
     if (patch.rate_limit === null) settings.rate_period_ms = null;
     if (patch.group_rate_limit === null) settings.group_rate_period_ms = null;
@@ -117,7 +122,6 @@ export class Recording {
       throw new Error("a transaction without a store can only create and complete tasks");
     }
     const creates = effects.flatMap(({ create }) => create ?? []);
-    for (const { queue, task } of creates) checkNewTask(queue, task);
     const taken = creates.find(({ task }) => this.#byId.has(task.id));
     if (taken) throw duplicate(taken.task.id);
     for (const { queue, task } of creates) this.create(queue, task);
@@ -145,6 +149,22 @@ export class Recording {
     });
   }
 
+  /** Returns a workflow's status, and its failing step. */
+  #status(last: TaskJson, steps: Set<TaskJson>): [string, TaskJson?] {
+    const [ordered, finalParents] = [this.tasks.filter((one) => steps.has(one)), new Set<string | undefined>()];
+    for (const { id, parent, state, waits_with } of ordered) {
+      if (state === "COMPLETED" || state === "DISCARDED" || finalParents.has(parent))
+        finalParents.add(waits_with || id);
+    }
+    const dead = ordered.filter(({ state }) => state === "DISCARDED");
+    const retriable = dead.find(({ parent }) => !finalParents.has(parent));
+    const failing = retriable ?? dead[0];
+    if (!isFinished(last)) return [failing ? "FAILING" : "RUNNING", failing];
+    if (retriable) return ["STUCK", failing];
+    const hasSucceeded = last.state === "COMPLETED" && !(last.cleanup && last.children_failed);
+    return hasSucceeded && !dead.some(({ cleanup }) => cleanup) ? ["COMPLETED"] : ["FAILED", failing];
+  }
+
   #workflow(task: TaskJson, { children }: { children?: boolean } = {}): object {
     let last = task;
     while (last.parent) last = this.#find(last.parent);
@@ -152,14 +172,12 @@ export class Recording {
     for (const one of steps) if (!one.waits_with) steps.push(...this.#children(one));
     const ended = ["DISCARDED", "CANCELLED"].find((state) => steps.some((one) => one.state === state)) ?? "COMPLETED";
     const state = steps.every(isFinished) ? ended : "RUNNING";
-    const isCompleted = state !== "RUNNING" && last.state === "COMPLETED" && !(last.cleanup && last.children_failed);
-    const dead = isCompleted ? undefined : this.tasks.find((one) => one.state === "DISCARDED" && steps.includes(one));
-    const [unfinished, finished] = [dead ? "FAILING" : "RUNNING", isCompleted ? "COMPLETED" : "STUCK"];
+    const [status, dead] = this.#status(last, new Set(steps));
     const error = dead?.error ?? "";
     return {
       id: last.id,
       state,
-      status: state === "RUNNING" ? unfinished : finished,
+      status,
       failing_step: dead?.id,
       failing_error: error.slice(0, new TextEncoder().encodeInto(error, new Uint8Array(FAILING_ERROR_BYTES_MAX)).read),
       steps: children ? this.#children(task) : steps,

@@ -1,3 +1,4 @@
+import { unixMs } from "./clock.js";
 import { types } from "node:util";
 import { JSON_TYPE, decode, delay, encode, newId, positive, toFields, withJson, type Body } from "./protocol/codec.js";
 import * as v1 from "./protocol/v1.js";
@@ -96,4 +97,9 @@ export function decodeClaimed<P, R>({ task, lease_token, lease_ms }: ClaimedJson
   task.lease_token = lease_token;
   task.lease_ms = lease_ms;
   return decodeTask(task);
+}
+
+/** Turns a task's delay into a time, as the store does. */
+export function withStartTime(task: v1.NewTaskJson): v1.NewTaskJson {
+  return task.delay_ms ? { ...task, not_before_ms: unixMs() + task.delay_ms } : task;
 }

@@ -11,8 +11,6 @@ type Step = { create: QueueRef; id: string } & NewTask;
 export interface Steps {
   /** For a transaction. A step comes before those that it waits for. */
   readonly effects: readonly Step[];
-  /** Ids of the steps that run even if the steps before them fail. */
-  readonly always: readonly string[];
   /** Ids of the steps that were given none. */
   readonly generatedIds: readonly string[];
 }
@@ -21,15 +19,10 @@ export interface Steps {
  * Returns a step of a workflow. With `cleanup` or `always`, it runs even if the steps before it fail. The workflow then
  * stops after a `cleanup` step, and goes on after an `always` step.
  */
-export function step<P, I = P>(
-  queue: Destination<P, I>,
-  payload: NoInfer<I>,
-  { always, ...options }: TaskOptions & { always?: boolean } = {},
-): Steps {
+export function step<P, I = P>(queue: Destination<P, I>, payload: NoInfer<I>, options: TaskOptions = {}): Steps {
   const id = options.id || newId();
   return {
     effects: [{ ...options, create: queue, payload, id }],
-    always: always ? [id] : [],
     generatedIds: options.id ? [] : [id],
   };
 }
@@ -37,7 +30,7 @@ export function step<P, I = P>(
 /** Runs steps one after the other. The steps or chains in an array run in parallel, and an empty array is skipped. */
 export function chain(...steps: (Steps | readonly Steps[])[]): Steps {
   const all = parallel(steps.flat());
-  const [ids, always] = [new Set<string>(), new Set(all.always)];
+  const ids = new Set<string>();
   for (const { id } of all.effects) {
     if (ids.has(id)) {
       throw new StoreError("INVALID_FIELD", `step ${id} is used twice; to fan out, put an array of steps after it`, {
@@ -49,7 +42,7 @@ export function chain(...steps: (Steps | readonly Steps[])[]): Steps {
   const stages = steps.map((one) => parallel([one].flat()).effects.map((effect) => ({ ...effect })));
   let earlier: Step[] | undefined;
   for (const later of stages.filter(({ length }) => length > 0)) {
-    if (earlier) link(earlier, later, always);
+    if (earlier) link(earlier, later);
     earlier = later;
   }
   return { ...all, effects: stages.reverse().flat() };
@@ -58,17 +51,16 @@ export function chain(...steps: (Steps | readonly Steps[])[]): Steps {
 function parallel(parts: readonly Steps[]): Steps {
   return {
     effects: parts.flatMap((part) => part.effects),
-    always: parts.flatMap((part) => part.always),
     generatedIds: parts.flatMap((part) => part.generatedIds),
   };
 }
 
 /** Makes the first steps of `later` wait for `earlier`. One is the parent, and the others wait with it. */
-function link(earlier: Step[], later: Step[], always: ReadonlySet<string>): void {
+function link(earlier: Step[], later: Step[]): void {
   const parents = new Set(later.map(({ parent }) => parent));
   let parent: string | undefined;
   for (const first of later.filter(({ id, waitsWith }) => !parents.has(id) && !waitsWith)) {
-    if (!always.has(first.id) && !first.cleanup) first.needsSuccess = true;
+    if (!first.always && !first.cleanup) first.needsSuccess = true;
     if (parent) first.waitsWith = parent;
     parent ??= first.id;
   }

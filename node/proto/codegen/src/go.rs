@@ -35,8 +35,9 @@ const PUBLIC: [(&str, &str, &str); 15] = [
     ("Record", "Record", "is a key-value record."),
     ("Change", "Change", "is a record that was changed or deleted."),
 ];
-const ENUMS: [(&str, &str, &str); 3] = [
+const ENUMS: [(&str, &str, &str); 4] = [
     ("TaskState", "State", "is a task's state."),
+    ("Cause", "Cause", "is why a task or an attempt has failed."),
     ("Wait", "Wait", "is why an unfinished task is not running."),
     (
         "WorkflowStatus",

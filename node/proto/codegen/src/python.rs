@@ -12,17 +12,6 @@ use crate::{limits, names};
 const WIDTH: usize = 96;
 /// `NewTask` fields that the client sets itself.
 const SET_BY_CLIENT: [&str; 3] = ["payload", "traceparent", "tracestate"];
-/// `NewTask` fields that a schedule cannot set.
-const NOT_IN_SCHEDULES: [&str; 8] = [
-    "cleanup",
-    "delay_ms",
-    "id",
-    "needs_success",
-    "not_before_ms",
-    "parent",
-    "expires_ms",
-    "waits_with",
-];
 
 const IMPORTS: &str = "
 from base64 import b64decode
@@ -74,7 +63,8 @@ fn entry(key: &str, value: &str) -> String {
 pub fn types(pool: &DescriptorPool) -> String {
     let mut options = fields(pool, "NewTask");
     options.retain(|field| !SET_BY_CLIENT.contains(&field.name()));
-    let is_task_only = |field: &FieldDescriptor| NOT_IN_SCHEDULES.contains(&field.name());
+    let is_task_only =
+        |field: &FieldDescriptor| crate::schema::NOT_IN_SCHEDULES.contains(&field.name());
     let (task_only, shared): (Vec<_>, Vec<_>) = options.into_iter().partition(is_task_only);
     let stats = fields(pool, "QueueStatsResponse");
     [

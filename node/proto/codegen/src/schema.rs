@@ -7,6 +7,20 @@ use protox::prost_reflect::{
 
 use crate::limits;
 
+/// `NewTask` fields that a schedule cannot set.
+pub const NOT_IN_SCHEDULES: [&str; 10] = [
+    "always",
+    "cleanup",
+    "delay_ms",
+    "held",
+    "id",
+    "needs_success",
+    "not_before_ms",
+    "parent",
+    "expires_ms",
+    "waits_with",
+];
+
 pub const PACKAGE: &str = "taskstore.v1";
 /// How the comment of a timestamp starts.
 pub const TIMESTAMP: &str = "Unix time in milliseconds";

@@ -5,7 +5,7 @@ use protox::prost_reflect::{
 };
 
 use crate::limits;
-use crate::schema::{self, comment, description, is_in_oneof, is_read, is_token};
+use crate::schema::{self, NOT_IN_SCHEDULES, comment, description, is_in_oneof, is_read, is_token};
 
 /// Fields that JSON omits. `code` is a gRPC status code.
 const NOT_IN_JSON: [&str; 1] = ["taskstore.v1.ItemError.code"];
@@ -19,6 +19,9 @@ pub fn code(pool: &DescriptorPool) -> String {
 pub static MESSAGES: &[Message] = &[\n{messages}];
 
 pub static METHODS: &[Method] = &[\n{methods}];
+
+/// The fields of `NewTask` that cannot apply to every run of a schedule.
+pub const NOT_IN_SCHEDULES: &[&str] = &{NOT_IN_SCHEDULES:?};
 "
     )
 }

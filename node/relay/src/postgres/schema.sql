@@ -60,14 +60,16 @@ BEGIN
           OR length(rtrim(content, '=')) * 3 / 4 > 1048576 THEN
         problem := 'must be Base64 of at most 1048576 bytes, without line breaks. Use "json" for a JSON payload';
       END IF;
-    WHEN field IN ('id', 'kind', 'content_type', 'contentType', 'unique_key', 'uniqueKey', 'group',
-                   'traceparent', 'tracestate') THEN
+    WHEN field IN ({unsupported_fields}) THEN
+      IF content NOT IN ('', 'false') THEN
+        problem := 'is not supported in an outbox';
+      END IF;
+    WHEN field IN ({text_fields}) THEN
       bytes_max := CASE WHEN starts_with(field, 'trace') THEN 4096 ELSE 128 END;
       IF json_typeof(item) NOT IN ('string', 'null') OR octet_length(content) > bytes_max THEN
         problem := concat('must be a string of at most ', bytes_max, ' bytes');
       END IF;
-    WHEN field IN ('priority', 'max_attempts', 'maxAttempts', 'lease_ms', 'leaseMs', 'timeout_ms', 'timeoutMs',
-                   'not_before_ms', 'notBeforeMs', 'expires_ms', 'expiresMs') THEN
+    WHEN field IN ({number_fields}) THEN
       amount := CASE WHEN content !~ '^[-+]?[0-9]+([.][0-9]*)?([eE][-+]?[0-9]+)?$' THEN '-1' ELSE content END;
       IF field ~ '^(not|expires)' AND amount <> 0
           AND (amount <> trunc(amount) OR amount NOT BETWEEN 1e11 AND 1e13) THEN
@@ -75,7 +77,7 @@ BEGIN
       ELSIF amount < 0 OR amount <> trunc(amount) THEN
         problem := 'must be a non-negative integer';
       END IF;
-    WHEN field IN ('replace', 'unique_running', 'uniqueRunning', 'needs_success', 'needsSuccess', 'cleanup') THEN
+    WHEN field IN ({flag_fields}) THEN
       IF content NOT IN ('true', 'false') THEN
         problem := 'must be true or false';
       END IF;
@@ -86,10 +88,6 @@ BEGIN
             WHERE json_typeof(label) <> 'string' OR label #>> '{}' !~ '^[^,]+$' OR octet_length(label #>> '{}') > 128)
           END) THEN
         problem := 'must be an array of at most 8 strings of 1 to 128 bytes, without commas';
-      END IF;
-    WHEN field IN ('parent', 'waits_with', 'waitsWith') THEN
-      IF content <> '' THEN
-        problem := 'is not supported in an outbox';
       END IF;
     ELSE
       problem := 'is an unknown field. The payload goes in "json", and a delay in "not_before_ms"';

@@ -1,5 +1,6 @@
 //! The name and schema of an outbox table.
 
+use settings::protocol::{self, Field, Kind};
 use std::fmt;
 use std::str::FromStr;
 
@@ -45,6 +46,18 @@ impl fmt::Display for Table {
     }
 }
 
+/// The fields that tie a task to others, which may be in another batch.
+const UNSUPPORTED_FIELDS: [&str; 3] = ["parent", "waits_with", "held"];
+
+/// Lists some fields of a task in SQL, in both spellings. A row has no `delay_ms`, which would count from its sending.
+fn task_fields(is_wanted: fn(&Field) -> bool) -> String {
+    let fields = protocol::message("NewTask").fields.iter();
+    let fields = fields.filter(|it| it.name != "delay_ms" && is_wanted(it));
+    let mut names = Vec::from_iter(fields.flat_map(|it| [it.name, it.camel_name]));
+    names.dedup();
+    format!("'{}'", names.join("', '"))
+}
+
 impl Table {
     pub fn with_default_schema(self, schema: Option<String>) -> Table {
         let schema = self.schema.or(schema);
@@ -55,7 +68,23 @@ impl Table {
     pub fn migration(&self) -> String {
         let sql = include_str!("schema.sql")
             .replace("{table}", &self.to_string())
-            .replace("{function}", &self.qualified(&self.derived("check")));
+            .replace("{function}", &self.qualified(&self.derived("check")))
+            .replace(
+                "{unsupported_fields}",
+                &task_fields(|it| UNSUPPORTED_FIELDS.contains(&it.name)),
+            )
+            .replace(
+                "{text_fields}",
+                &task_fields(|it| matches!(it.kind, Kind::Text) && !it.is_list),
+            )
+            .replace(
+                "{number_fields}",
+                &task_fields(|it| matches!(it.kind, Kind::Number { .. })),
+            )
+            .replace(
+                "{flag_fields}",
+                &task_fields(|it| matches!(it.kind, Kind::Flag)),
+            );
         let indexes = ["seq_idx", QUEUE_INDEX, "sent_at_idx", "created_at_idx"];
         indexes.iter().fold(sql, |sql, index| {
             sql.replace(&format!("{{{index}}}"), &self.derived(index))

@@ -11,7 +11,7 @@ use limits::*;
 use service::request::Request;
 use state::commands::Command;
 use state::model::{Carried, CreateTasks, Creation, Name, carried};
-use state::validate::{Fields, REQUEST, each};
+use state::validate::{Fields, Invalid, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
     let missing = || REQUEST.invalid("task", "is required");
@@ -76,11 +76,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     if !task.waits_with.is_empty() {
         at.task_id("waits_with", &task.waits_with)?;
     }
-    if task.cleanup && task.needs_success {
-        return Err(at
-            .invalid("cleanup", "cannot be combined with needs_success")
-            .into());
-    }
+    check_step(at, &task)?;
     labels(at, &task.labels)?;
     if task.delay_ms != 0 && task.not_before_ms != 0 {
         return Err(at
@@ -117,6 +113,28 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
         at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
     }
     Ok(new)
+}
+
+fn check_step(at: Fields, task: &v1::NewTask) -> Result<(), Invalid> {
+    let has_delay = task.delay_ms != 0 || task.not_before_ms != 0;
+    let (field, constraint) = match task {
+        _ if task.cleanup && task.always => ("cleanup", "cannot be combined with always"),
+        _ if task.cleanup && task.needs_success => {
+            ("cleanup", "cannot be combined with needs_success")
+        }
+        _ if task.always && task.needs_success => {
+            ("always", "cannot be combined with needs_success")
+        }
+        _ if task.cleanup && task.expires_ms != 0 => (
+            "cleanup",
+            "cannot be combined with an expiration, because it must run",
+        ),
+        _ if task.held && (task.parent.is_empty() || !has_delay) => {
+            ("held", "requires parent and a delay")
+        }
+        _ => return Ok(()),
+    };
+    Err(at.invalid(field, constraint))
 }
 
 /// Returns the bytes to write to the log, normally as the client sent them. Protobuf allows repeating a field or

@@ -133,10 +133,10 @@ operations! {
         => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Cancel)?, responses::act_on_one);
     DeleteRequest -> SettleResponse, Manage,
         DELETE "/v1/namespaces/{namespace}/tasks/{id}"
-        => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
+        => |request, _| (search::act_on_one(&request.namespace, &request.id, search::delete(request.force))?, responses::act_on_one);
     ActRequest -> ActResponse, Manage,
         POST "/v1/namespaces/{namespace}/tasks:act"
-        => |request, _| (search::act(request)?, responses::act);
+        => |request, _| search::act(request)?;
     GetRequest -> Task, Monitor,
         GET "/v1/namespaces/{namespace}/tasks/{id}",
         GET "/v1/namespaces/{namespace}/tasks:get"

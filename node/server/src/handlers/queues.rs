@@ -66,11 +66,15 @@ pub fn pause(namespace: &str, queue: &str, paused: bool) -> ApiResult<Request> {
 
 pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
     let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
-    Ok(Request::DeleteQueue {
-        namespace,
-        queue,
-        with_tasks: request.with_tasks,
-    })
+    match (request.with_tasks, request.force) {
+        (with_tasks, false) => Ok(Request::DeleteQueue {
+            namespace,
+            queue,
+            with_tasks,
+        }),
+        (true, true) => Ok(Request::ForceDeleteQueue { namespace, queue }),
+        (false, true) => Err(REQUEST.invalid("force", "requires with_tasks").into()),
+    }
 }
 
 pub fn change(namespace: &str, queue: &str, change: SettingsChange) -> ApiResult<Request> {

@@ -10,8 +10,6 @@ use service::request::{LocalRequest, Request};
 use state::model::{AccessRow, Caller, Name, Permission, ResourceKind, Scope};
 
 const REDACTED: &str = "[redacted]";
-/// Clients recognize a stopped workflow step by this start of its error.
-const STOPPED: &str = "the workflow stopped: ";
 
 /// The receiver of a response.
 pub struct Viewer {
@@ -76,12 +74,7 @@ pub trait Redact {
 
 fn hide(text: &mut String) {
     if !text.is_empty() {
-        text.truncate(if text.starts_with(STOPPED) {
-            STOPPED.len()
-        } else {
-            0
-        });
-        text.push_str(REDACTED);
+        *text = REDACTED.into();
     }
 }
 

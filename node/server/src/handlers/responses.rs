@@ -7,9 +7,9 @@ use taskstore_wire::v1::settle_result::Result as SettleItem;
 
 use super::Handling;
 use super::page_token;
-use crate::error::{ApiResult, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use service::request::{MemberView, Response};
-use state::commands::{Created, Outcome, Settled};
+use state::commands::{BulkProgress, Created, Outcome, Settled};
 use state::model::Rejection;
 use state::query::{QueueFilter, Search, WorkflowQuery};
 
@@ -44,7 +44,10 @@ fn create_response(created: Created) -> v1::CreateResponse {
 }
 
 fn created(response: Response) -> ApiResult<Vec<Result<Created, Rejection>>> {
-    expect_response!(response, Response::Outcome(Outcome::Created(results)) => results)
+    expect_response!(response,
+        Response::Outcome(Outcome::Created(results)) => results,
+        Response::Outcome(Outcome::BatchRejected { at, rejection }) => Err(Problem::from(rejection).with("index", at))?,
+    )
 }
 
 pub fn create(response: Response) -> ApiResult<v1::CreateResponse> {
@@ -165,11 +168,21 @@ pub fn act_on_one(response: Response) -> ApiResult<v1::SettleResponse> {
     Ok(one(acted(response)?)??)
 }
 
-pub fn act(response: Response) -> ApiResult<v1::ActResponse> {
+/// An erasure fails if it has spared anything, because its caller may read nothing but the status.
+pub fn act(response: Response, is_erasure: bool) -> ApiResult<v1::ActResponse> {
     use v1::act_result::Result as Item;
     if let Response::Outcome(outcome) = &response
         && let Some(progress) = outcome.bulk_progress()
     {
+        if is_erasure && progress.spared > 0 && progress.next_after_seq == 0 {
+            let BulkProgress { tasks, spared, .. } = progress;
+            let detail = format!(
+                "deleted {tasks} tasks, but not {spared} steps of running or stuck workflows; cancel those and wait, or pass force"
+            );
+            return Err(Problem::new(Reason::WrongState, detail)
+                .with("tasks", tasks)
+                .with("spared", spared));
+        }
         return Ok(v1::ActResponse {
             results: Vec::new(),
             tasks: progress.tasks,

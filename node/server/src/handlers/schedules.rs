@@ -7,10 +7,12 @@ use super::operations::{MapResponse, Prepared};
 use super::responses::expect_response;
 use super::{RequestContext, create, or_new_id, page_size, page_token};
 use crate::error::{ApiResult, Problem};
+use crate::protocol::{self, Field};
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
 use service::schedules::next_tick::next_tick;
 use state::commands::{Command, Outcome, ScheduleChange, SetSchedule};
+use state::model::carried;
 use state::model::{Name, Rejection, ScheduleRow, WallTime};
 use state::validate::{Bounded, REQUEST};
 
@@ -146,20 +148,13 @@ fn schedule_in(namespace: String) -> impl MapResponse<v1::Schedule> {
 }
 
 fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> {
-    for (field, is_empty) in [
-        ("id", task.id.is_empty()),
-        ("not_before_ms", task.not_before_ms == 0),
-        ("delay_ms", task.delay_ms == 0),
-        ("expires_ms", task.expires_ms == 0),
-        ("parent", task.parent.is_empty()),
-        ("needs_success", !task.needs_success),
-        ("cleanup", !task.cleanup),
-        ("waits_with", task.waits_with.is_empty()),
-    ] {
-        if !is_empty {
-            let constraint = "must not be set in a schedule, because it cannot apply to every run";
-            return Err(REQUEST.invalid(field, constraint).into());
-        }
+    let encoded = task.encode_to_vec();
+    let is_set =
+        |field: &&Field| carried::fields(&encoded).any(|(number, _)| number == field.number);
+    let mut given = protocol::message("NewTask").fields.iter().filter(is_set);
+    if let Some(field) = given.find(|field| protocol::NOT_IN_SCHEDULES.contains(&field.name)) {
+        let constraint = "must not be set in a schedule, because it cannot apply to every run";
+        return Err(REQUEST.invalid(field.name, constraint).into());
     }
     let payload_bytes = task.payload.len();
     REQUEST.fits("payload", payload_bytes, SCHEDULE_PAYLOAD_BYTES_MAX)?;

@@ -68,7 +68,7 @@ pub fn list(request: v1::ListRequest) -> Prepared<impl MapResponse<v1::ListRespo
 
 pub fn count(request: v1::CountRequest) -> ApiResult<Request> {
     let action = (request.action != 0)
-        .then(|| action(request.action))
+        .then(|| action(request.action, request.force))
         .transpose()?;
     let states = action.map_or(&[][..], default_states);
     let search = parse_member(&request.namespace, request.filter, states)?;
@@ -87,8 +87,22 @@ pub fn act_on_one(namespace: &str, id: &str, action: Action) -> ApiResult<Reques
     act_on(namespace, Target::Ids(vec![id]), action, None)
 }
 
-pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
-    let mut action = action(request.action)?;
+pub fn act(request: v1::ActRequest) -> Prepared<impl MapResponse<v1::ActResponse>> {
+    let request = act_request(request)?;
+    let is_erasure = match &request {
+        Request::Write(Command::Act(act)) => act.action == Action::Delete,
+        Request::Local(LocalRequest::Search { purpose, .. }) => {
+            *purpose == Purpose::Act(Action::Delete)
+        }
+        _ => false,
+    };
+    Ok((request, move |response| {
+        responses::act(response, is_erasure)
+    }))
+}
+
+fn act_request(request: v1::ActRequest) -> ApiResult<Request> {
+    let mut action = action(request.action, request.force)?;
     if request.max_revision.is_none() && request.max_lease_token.is_some() {
         return Err(REQUEST
             .invalid("max_lease_token", "requires max_revision")
@@ -144,7 +158,7 @@ fn check_scope(filter: &v1::Filter, action: Action) -> Result<(), Invalid> {
             .finished_from_ms
             .or(filter.finished_before_ms)
             .is_some();
-    let constraint = match action {
+    let constraint = match action.kind() {
         _ if filter.all => return Ok(()),
         Action::Cancel | Action::Delete if *filter == whole_queue => {
             "is required to cancel or delete every task of a queue"
@@ -177,14 +191,25 @@ fn local(search: Search, purpose: Purpose, min_revision: Option<u64>) -> Request
         search,
         purpose,
         min_revision,
+        by: None,
     })
 }
 
-fn action(number: i32) -> ApiResult<Action> {
+pub fn delete(force: bool) -> Action {
+    match force {
+        true => Action::ForceDelete,
+        false => Action::Delete,
+    }
+}
+
+fn action(number: i32, force: bool) -> ApiResult<Action> {
     match v1::Action::try_from(number) {
+        Ok(v1::Action::Run | v1::Action::Cancel) if force => {
+            Err(REQUEST.invalid("force", "applies only to DELETE").into())
+        }
         Ok(v1::Action::Run) => Ok(Action::Run),
         Ok(v1::Action::Cancel) => Ok(Action::Cancel),
-        Ok(v1::Action::Delete) => Ok(Action::Delete),
+        Ok(v1::Action::Delete) => Ok(delete(force)),
         Ok(v1::Action::Unspecified) | Err(_) => Err(REQUEST
             .invalid("action", "must be RUN, CANCEL or DELETE")
             .into()),
@@ -222,9 +247,9 @@ fn for_search(action: Action, search: &Search) -> Action {
 
 /// A bulk retry selects only dead letters, because making every scheduled task due cannot be undone.
 fn default_states(action: Action) -> &'static [TaskState] {
-    match action {
-        Action::Run | Action::RunUnexpired => &[TaskState::Discarded],
-        Action::Cancel | Action::Delete | Action::Prune | Action::Purge => &[],
+    match action.kind() {
+        Action::Run => &[TaskState::Discarded],
+        _ => &[],
     }
 }
 

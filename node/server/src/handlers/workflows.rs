@@ -4,11 +4,11 @@ use taskstore_wire::v1;
 
 use super::operations::{MapResponse, Prepared};
 use super::responses::expect_response;
-use super::{page_size, page_token, responses, search, tasks};
+use super::{create, page_size, page_token, responses, search, tasks};
 use crate::error::ApiResult;
 use service::request::{LocalRequest, Request, Response};
 use state::model::TaskState;
-use state::query::{ListWorkflows, WorkflowQuery};
+use state::query::{ListWorkflows, StepFilter, WorkflowQuery};
 use state::validate::{REQUEST, each};
 
 pub fn get(request: v1::GetWorkflowRequest) -> Prepared<impl MapResponse<v1::Workflow>> {
@@ -43,10 +43,15 @@ pub fn list(
         let constraint = "must be RUNNING, COMPLETED, DISCARDED or CANCELLED";
         return Err(REQUEST.invalid("states", constraint).into());
     }
+    create::labels(REQUEST, &request.labels)?;
     let list = ListWorkflows {
         namespace: namespace.clone(),
         states,
         statuses: statuses(&request.statuses)?,
+        step: StepFilter {
+            group: request.group,
+            labels: request.labels,
+        },
         page_size: page_size(request.page_size),
         before_seq: Some(match &*request.page_token {
             "" => u64::MAX,

@@ -15,8 +15,11 @@ pub const PATH: &str = "/v1/openapi.json";
 const HTTP_ONLY_TAG: &str = "Records";
 /// A lease is on a task (`id`) or a record (`key`).
 const LEASE_TARGETS: [&str; 2] = ["id", "key"];
-/// Enum fields that a response may omit: `state` for a record lease, and `waits_for` unless something waits.
-const OPTIONAL_ENUMS: [(&str, &str); 3] = [
+/// Enum fields that a response may omit: `state` for a record lease, `waits_for` unless something waits, and
+/// `cause` unless the store knows one.
+const OPTIONAL_ENUMS: [(&str, &str); 5] = [
+    ("Task", "cause"),
+    ("TaskError", "cause"),
     ("SettleResponse", "state"),
     ("Group", "waits_for"),
     ("Task", "waits_for"),

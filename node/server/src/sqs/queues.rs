@@ -254,6 +254,7 @@ pub async fn delete(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty
             namespace: location.namespace.clone(),
             queue: location.queue.clone(),
             with_tasks: true,
+            force: false,
         };
         let left = ctx.call(delete).await?.stats.unwrap_or_default();
         if left.scheduled + left.available + left.running + left.retryable + left.pending == 0 {

@@ -421,7 +421,9 @@ pub fn success(request: &Request) -> Response {
             });
             Response::Queues(queues.into_iter().map(Encoded).collect(), next)
         }
-        Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::queue(queue()),
+        Request::GetQueue { .. }
+        | Request::DeleteQueue { .. }
+        | Request::ForceDeleteQueue { .. } => Response::queue(queue()),
         Request::ListMembers => Response::Members(vec![MemberView {
             id: MemberId(1),
             name: "m-1".into(),

@@ -327,17 +327,28 @@ async fn unknown_pass_through_fields_count_against_the_size_limit() {
 
 #[tokio::test]
 async fn an_empty_trace_in_json_takes_no_memory() {
-    let client = Client::new(false).await;
-    for (trace, rows) in [("", 0), ("00-1", 1)] {
-        let body = json!({"traceparent": trace, "tracestate": ""}).to_string();
-        let request = http::Request::post(crate::fixture::TASKS)
-            .body(Body::from(body))
+    let memory = async |body: serde_json::Value| {
+        let client = Client::new(false).await;
+        let request = http::Request::post(crate::fixture::TASKS).body(Body::from(body.to_string()));
+        let response = client
+            .router
+            .clone()
+            .oneshot(request.unwrap())
+            .await
             .unwrap();
-        let response = client.router.clone().oneshot(request).await.unwrap();
         assert!(response.status().is_success());
-        assert_eq!(
-            client.store.0.lock().unwrap().state.tables().details.len(),
-            rows
-        );
-    }
+        client
+            .store
+            .0
+            .lock()
+            .unwrap()
+            .state
+            .total_bytes(state::model::Resource::Memory)
+    };
+    let plain = memory(json!({})).await;
+    assert_eq!(
+        memory(json!({"traceparent": "", "tracestate": ""})).await,
+        plain
+    );
+    assert!(memory(json!({"traceparent": "00-1", "tracestate": ""})).await > plain);
 }

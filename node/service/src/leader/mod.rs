@@ -22,7 +22,7 @@ use crate::resources::Capacity;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
-use state::commands::{Command, WithCaller};
+use state::commands::{Action, Command, WithCaller};
 use state::model::Caller;
 use storage::shared_state::SharedState;
 
@@ -105,10 +105,19 @@ impl Leader {
                 queue,
                 with_tasks,
             } => {
-                let location = (namespace, queue);
-                let (outcome, tasks) = self.delete_queue(location, *with_tasks, deadline).await?;
-                let outcome = Box::new(outcome);
-                return Ok(Response::QueueDeleted { outcome, tasks });
+                let action = if *with_tasks {
+                    Action::Delete
+                } else {
+                    Action::Prune
+                };
+                return self
+                    .delete_queue((namespace, queue), action, by, deadline)
+                    .await;
+            }
+            Request::ForceDeleteQueue { namespace, queue } => {
+                return self
+                    .delete_queue((namespace, queue), Action::ForceDelete, by, deadline)
+                    .await;
             }
             Request::RunSchedule {
                 namespace,

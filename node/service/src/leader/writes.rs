@@ -138,27 +138,40 @@ impl Leader {
     }
 
     /// Deletes a queue: first its tasks, in several entries if there are many, and then its settings. If this is
-    /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks. Also returns the
-    /// number of deleted tasks.
+    /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks. `Prune` deletes
+    /// only a queue that is not in use.
     pub(super) async fn delete_queue(
         &self,
         (namespace, queue): (&Name, &Name),
-        with_tasks: bool,
+        action: Action,
+        by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<(Outcome, u64), AttemptError> {
+    ) -> Result<Response, AttemptError> {
         self.confirm(deadline).await?;
         let in_use = |state: &State| match state.unfinished(namespace, queue) {
             0 => state.needed_results(namespace, queue),
             unfinished => unfinished,
         };
-        if !with_tasks && let tasks @ 1.. = self.state.read(in_use) {
+        if action == Action::Prune
+            && let tasks @ 1.. = self.state.read(in_use)
+        {
             let queue = queue.clone();
             let in_use = Rejection::QueueInUse { queue, tasks };
             return Err(AttemptError::Final(Error::Rejected(in_use)));
         }
-        let (selection, action) = match with_tasks {
-            true => (Selection::default(), Action::Delete),
-            false => (Selection::of_states(TaskState::FINISHED), Action::Prune),
+        let check_steps = || match self.state.read(|state| state.live_steps(namespace, queue)) {
+            0 => Ok(()),
+            steps => Err(Error::Rejected(Rejection::QueueHasSteps {
+                queue: queue.clone(),
+                steps,
+            })),
+        };
+        if action != Action::ForceDelete {
+            check_steps()?;
+        }
+        let selection = match action {
+            Action::Prune => Selection::of_states(TaskState::FINISHED),
+            _ => Selection::default(),
         };
         let delete = async |action| {
             let delete = TaskAction {
@@ -167,7 +180,7 @@ impl Leader {
                 action,
                 seen: None,
             };
-            let outcome = self.act_once(delete, None, deadline).await;
+            let outcome = self.act_once(delete, by, deadline).await;
             outcome.map(|it| it.bulk_progress())
         };
         let mut progress = delete(action).await?;
@@ -179,13 +192,21 @@ impl Leader {
         {
             first.advance(delete(Action::Delete).await?.unwrap_or_default());
         }
-        let (deleted, is_done) =
-            progress.map_or((0, false), |it| (it.tasks, it.next_after_seq == 0));
+        if progress.is_some_and(|it| it.spared > 0) {
+            check_steps()?;
+        }
+        let (tasks, is_done) = progress.map_or((0, false), |it| (it.tasks, it.next_after_seq == 0));
+        let deleted = |outcome| {
+            Ok(Response::QueueDeleted {
+                outcome: Box::new(outcome),
+                tasks,
+            })
+        };
         if !is_done {
             let left = self
                 .state
                 .read(|state| state.queue(namespace, queue, now_ms()));
-            return Ok((Outcome::Queue(Ok(Box::new(Encoded(left)))), deleted));
+            return deleted(Outcome::Queue(Ok(Box::new(Encoded(left)))));
         }
         let set = |change| {
             Command::ConfigureQueue(ConfigureQueue {
@@ -209,7 +230,7 @@ impl Leader {
             }
             rejected => rejected,
         };
-        Ok((outcome, deleted))
+        deleted(outcome)
     }
 
     pub(super) async fn claim(

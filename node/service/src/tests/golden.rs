@@ -339,6 +339,14 @@ fn of_level_10(golden: &mut Golden) {
     }
 }
 
+fn of_level_11(golden: &mut Golden) {
+    let delete = Request::ForceDeleteQueue {
+        namespace: name("ns"),
+        queue: name("q"),
+    };
+    golden.line("11/request/force-delete-queue", delete);
+}
+
 fn acquired() -> Response {
     let written = WriteResult {
         done: true,
@@ -368,6 +376,7 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_8(&mut golden);
     of_level_9(&mut golden);
     of_level_10(&mut golden);
+    of_level_11(&mut golden);
     golden.check(include_str!("golden.txt"));
 }
 

@@ -11,6 +11,7 @@
 #[rustfmt::skip]
 mod v1;
 
+pub use self::v1::NOT_IN_SCHEDULES;
 use self::v1::{MESSAGES, METHODS};
 
 #[derive(Debug)]

@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Command, Entry, Lease, Outcome, Settle};
+use super::{Command, Entry, Outcome};
 use crate::data::{PayloadEffect, State};
-use crate::model::{
-    Caller, Feature, LeaseTime, Level, LogPosition, Permission, Seq, Token, WallTime,
-};
+use crate::model::{Caller, Feature, LeaseTime, Level, LogPosition, Seq, Token, WallTime};
 
 /// Continuing would make this member diverge from the others, so the process must exit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -61,6 +59,7 @@ impl State {
                 Some(row) if command.check_owner(row).is_err() => Outcome::Sealed,
                 _ => self.execute(command, None),
             });
+            self.advance_workflows();
             // The command may have created a task that has already expired.
             self.expire_tasks(&mut expirations_left);
             self.enforce_budgets();
@@ -82,14 +81,7 @@ impl State {
             }
             Command::Claim(claim) => Outcome::Claimed(self.claim(&claim)),
             Command::Settle(settles) => {
-                let settled = settles.into_iter().map(|settle| {
-                    let Lease { namespace, id, .. } = &settle.lease;
-                    self.check_owner(namespace)?;
-                    self.check_task(by, Permission::Work, namespace, id)?;
-                    let plan = settle.check(self)?;
-                    self.check_result_space(&plan)?;
-                    Ok(Settle::act(self, plan))
-                });
+                let settled = settles.into_iter().map(|settle| self.settle(by, settle));
                 Outcome::Settled(settled.collect())
             }
             Command::Extend(extend) => Outcome::Extended(self.extend(by, extend, String::new())),
@@ -101,7 +93,7 @@ impl State {
             Command::Act(act) => self.act(by, act),
             Command::CreateUnique(create)
             | Command::CreateLinked(create)
-            | Command::CreateTasks(create) => Outcome::Created(self.create(by, create, false)),
+            | Command::CreateTasks(create) => self.create_batch(by, create),
             Command::Write(write) => {
                 let checked = self.check_write(by, &write);
                 Outcome::Written(checked.and_then(|()| self.write(&write)))

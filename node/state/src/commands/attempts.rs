@@ -20,7 +20,9 @@ impl State {
         match action {
             SettleAction::Complete { .. } | SettleAction::Fail { discard: true, .. } => true,
             SettleAction::Fail { .. } if self.is_sqs_receive(row) => self.is_past_expiration(row),
-            SettleAction::Fail { .. } => row.history().failures + 1 >= row.max_attempts.into(),
+            SettleAction::Fail { .. } => {
+                row.history().failures.saturating_add(1) >= row.max_attempts
+            }
             _ => false,
         }
     }

@@ -113,39 +113,41 @@ impl State {
             })
         });
         for (position, seq) in seqs.iter().enumerate() {
-            let run_until_ms = self.start_attempt(*seq);
             let leased = self.update(*seq, |row| {
                 let since_ms = row.available_since_ms();
                 let lease_ms = match claim.lease_ms {
                     0 => row.lease_ms.into(),
                     requested => requested,
                 };
-                let running = RunningLease {
-                    deadline_ms: now.after(lease_ms).min(run_until_ms),
-                    holder: holder.clone(),
-                    position: position as u32,
-                };
+                let deadline_ms = now.after(lease_ms).min(row.start_timeout(now));
+                let mut running = RunningLease::new(deadline_ms, holder.clone(), position as u32);
                 // Remember the duration, which is the default for later extends.
-                let granted_ms = u32::try_from(lease_ms).unwrap_or(u32::MAX);
-                let is_own = !keeps_length || granted_ms == row.lease_ms;
+                if keeps_length && lease_ms != u64::from(row.lease_ms) {
+                    running.granted_ms = u32::try_from(lease_ms).unwrap_or(u32::MAX);
+                }
                 let history = row.history_mut();
                 history.token = token.0;
                 history
                     .error
                     .take_if(|error| **error == *failure::NO_HANDLER);
                 history.start.clone_from(&start);
-                history.phase = match is_own {
-                    true => Phase::Running(running),
-                    false => Phase::RunningFor(running, granted_ms),
-                };
-                (row.queue, since_ms)
+                history.phase = Phase::Running(running);
+                (
+                    row.queue,
+                    since_ms,
+                    row.group().cloned(),
+                    row.step().is_some(),
+                )
             });
-            if let Some((queue, since_ms)) = leased {
+            if let Some((queue, since_ms, group, is_step)) = leased {
+                if is_step {
+                    self.make_earlier_steps_final(*seq);
+                }
                 let waited_ms = self.now().wall_time_ms.since(since_ms);
                 let times = self.index.queues[queue].times.get_or_insert_default();
                 times.waits.record(waited_ms);
                 self.count_start(queue, *seq);
-                if let Some(group) = self.group(*seq).cloned() {
+                if let Some(group) = group {
                     let turn = Turn {
                         revision: self.revision(),
                         position: position as u32 + 1,
@@ -204,7 +206,7 @@ impl State {
     fn claimed(&self, seq: Seq, claim: &Claim) -> Option<Claimed> {
         let row: &TaskRow = self.tables.tasks.get(seq)?;
         let history = row.history();
-        let (running, _) = history.phase.running()?;
+        let running = history.phase.running().filter(|it| !it.is_stopping)?;
         // Return the remaining time, because a retried claim counts from its own request.
         let lease_ms = running.deadline_ms.since(self.now().lease_time_ms);
         Some(Claimed {
@@ -222,6 +224,6 @@ impl State {
     pub fn view_claimed(&self, claimed: &Claimed) -> Option<Claimed<TaskView>> {
         let row = self.tables.tasks.get(claimed.task.seq)?;
         let is_held = row.state() == TaskState::Running && row.history().token == claimed.token.0;
-        is_held.then(|| claimed.clone().with(|_| self.view(row, false)))
+        (is_held && !row.is_stopping()).then(|| claimed.clone().with(|_| self.view(row, false)))
     }
 }

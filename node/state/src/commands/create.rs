@@ -6,12 +6,12 @@ use super::length_limits::Growth;
 use super::outcome::Created;
 use crate::data::{Footprint, OtherEffects, PayloadEffect, State, Tier};
 use crate::model::{
-    Caller, Counted, CreateTasks, Creation, DetailsRow, Feature, InitialPhase, Name, NewTask,
-    Phase, QueueId, Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow,
-    WallTime,
+    Caller, CancelCause, CreateTasks, Creation, Details, DetailsRow, Extras, Feature, InitialPhase,
+    LimitKind, Links, Name, NewTask, QueueId, Rejection, Seq, StepOptions, TaskId, TaskOptions,
+    TaskRow, TaskState, WallTime,
 };
 use crate::queue::intern_texts;
-use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
+use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX, WORKFLOW_STEPS_MAX};
 
 pub struct CreateRequest<'a> {
     pub namespace: &'a Name,
@@ -56,14 +56,14 @@ impl CreateRequest<'_> {
             let is_same =
                 Some(row.queue) == known_queue && state.is_same_task(row, &task, &options);
             let has_same_options = || {
-                let has_same_links = state.has_links(row, &options.links, find);
+                let has_same_links = has_links(row, &options.links, find);
                 self.ignores_options
                     || has_same_links && state.has_key(row, options.unique.as_ref())
             };
             let task_state = row.state();
             // Retrying the create of a task that has since been replaced is a no-op.
             let has_ended = matches!(task_state, TaskState::Discarded | TaskState::Cancelled)
-                && !matches!(row.history().phase, Phase::Replaced { .. })
+                && row.cancel_cause() != Some(CancelCause::Replaced)
                 && state.feature_level().has(Feature::Redrive);
             let skips_options =
                 has_ended && !state.feature_level().has(Feature::ResendComparesOptions);
@@ -101,7 +101,7 @@ impl CreateRequest<'_> {
             && !self.other_effects.created.contains(parent)
         {
             let row = find(parent).ok_or_else(|| Rejection::TaskNotFound { id: parent.clone() })?;
-            state.check_accepts_children(row)?;
+            state.check_accepts_children(row, self.other_effects.creates)?;
         }
         let queue = match known_queue {
             Some(id) => TargetQueue::Known(id),
@@ -125,29 +125,71 @@ impl CreateRequest<'_> {
                 replaced,
             } => (queue, task, options, replaced),
         };
-        // Without a child in between, the parent and all later steps would move on and back.
-        let held_parent = replaced.and_then(|seq| state.parent(seq)).filter(|seq| {
-            let id = state.tables.tasks.get(*seq).map(|row| &row.id);
-            id == options.links.parent.as_ref() && state.feature_level().has(Feature::ReplacedSteps)
-        });
-        if let Some(parent) = held_parent {
-            state.recount(parent, Counted::No, Counted::Unfinished);
+        let parent = options.links.parent.clone();
+        state.holding_legacy_parent(replaced, parent.as_ref(), |state| {
+            if let Some(seq) = replaced {
+                state.replace(seq);
+            }
+            state.add_task(queue, task, options)
+        })
+    }
+}
+
+impl State {
+    fn replace(&mut self, seq: Seq) {
+        let replaced = self.now().cancelled(CancelCause::Replaced);
+        match self.row(seq).and_then(TaskRow::step) {
+            Some(_) => self.replace_step(seq),
+            None => _ = self.update(seq, |row| row.enter(replaced)),
         }
-        if let Some(seq) = replaced {
-            let finished_ms = state.now().wall_time_ms;
-            state.update(seq, |row| row.enter(Phase::Replaced { finished_ms }));
-        }
+    }
+
+    fn add_task(&mut self, queue: TargetQueue, task: NewTask, options: TaskOptions) -> Created {
         let queue = match queue {
             TargetQueue::Known(id) => id,
-            TargetQueue::New(namespace, name) => state.add_queue(&namespace, name),
+            TargetQueue::New(namespace, name) => self.add_queue(&namespace, name),
         };
-        state.evict_payloads(task.payload.len() as u64);
-        state.totals(queue, |totals| totals.created += 1);
-        let (now, revision) = (state.now(), state.revision());
-        state.tables.meta.last_seq += 1;
-        let seq = Seq(state.tables.meta.last_seq);
+        self.evict_payloads(task.payload.len() as u64);
+        self.totals(queue, |totals| totals.created += 1);
+        let (now, revision) = (self.now(), self.revision());
+        self.tables.meta.last_seq += 1;
+        let seq = Seq(self.tables.meta.last_seq);
         let not_before_ms = WallTime(task.not_before_ms);
-        let index = &mut state.index.queues[queue];
+        let TaskOptions {
+            unique,
+            links,
+            mut details,
+            step,
+            delay_ms: _,
+        } = options;
+        let find = |id| {
+            self.index
+                .task(&self.tables.tasks, self.index.queues[queue].namespace, id)
+        };
+        let (parent, waits_with) = (
+            links.parent.as_ref().and_then(find),
+            step.waits_with.as_deref().and_then(find),
+        );
+        let is_legacy = !now.level.has(Feature::WorkflowRules)
+            || parent.is_some_and(|it| it.legacy_link().is_some());
+        let [parent, waits_with] = [parent, waits_with].map(|row| row.map(|row| row.seq));
+        if let Some(kept) = details.as_mut().filter(|_| !is_legacy) {
+            kept.needs_success = false;
+            details.take_if(|it| **it == Details::default());
+        }
+        let extras = Extras {
+            unique_key: unique.map(|unique| unique.key.into()),
+            group: (!links.group.is_empty()).then(|| self.shared_group_name(queue, links.group)),
+            details: details.map(|details| {
+                Box::new(DetailsRow {
+                    details: *details,
+                    ..DetailsRow::default()
+                })
+            }),
+            ..Extras::default()
+        };
+        let group = extras.group.clone();
+        let index = &mut self.index.queues[queue];
         let attempts_default = index.settings.max_attempts;
         let texts = &mut index.texts;
         let row = TaskRow {
@@ -160,6 +202,7 @@ impl CreateRequest<'_> {
             id: task.id.clone(),
             texts: intern_texts(texts, &task.kind, &task.content_type),
             history: None,
+            extras: extras.into_stored(),
             lease_ms: stored_lease_ms(&task),
             queue,
             payload_bytes: task.payload.len() as u32,
@@ -167,27 +210,16 @@ impl CreateRequest<'_> {
             priority: task.priority,
             fresh: InitialPhase::new(not_before_ms, now),
         };
-        state.insert(row);
-        state.effects.push(PayloadEffect::Keep {
+        self.insert(row);
+        self.effects.push(PayloadEffect::Keep {
             seq: seq.0,
             payload: task.payload,
         });
-        if let Some(unique) = options.unique {
-            let key = unique.key.into();
-            state.insert_key(UniqueKeyRow { seq, key });
-        }
-        if let Some(details) = options.details {
-            let row = DetailsRow {
-                seq,
-                details: *details,
-                ..DetailsRow::default()
-            };
-            state.insert_details(row);
-        }
-        state.add_step(seq, options.step);
-        state.link(seq, options.links);
-        if let Some(parent) = held_parent {
-            state.recount(parent, Counted::Unfinished, Counted::No);
+        self.update_turn(queue, group.as_ref());
+        if is_legacy {
+            self.add_legacy_link(seq, parent, waits_with, &step);
+        } else if parent.is_some() || step != StepOptions::default() {
+            self.add_step(seq, parent, waits_with, &step);
         }
         Created {
             id: task.id,
@@ -195,9 +227,26 @@ impl CreateRequest<'_> {
             existed: false,
         }
     }
-}
 
-impl State {
+    /// `creates` is the most that the command adds.
+    fn check_accepts_children(&self, parent: &TaskRow, creates: usize) -> Result<(), Rejection> {
+        let accepts = match parent.step() {
+            Some(step)
+                if self.index.workflows.counts(step.workflow).steps as usize + creates
+                    > WORKFLOW_STEPS_MAX =>
+            {
+                return Err(self.at_limit(LimitKind::WorkflowSteps, WORKFLOW_STEPS_MAX as u64));
+            }
+            Some(step) => parent.state() == TaskState::Pending && step.waits_with.is_none(),
+            None => self.accepts_legacy_children(parent),
+        };
+        accepts
+            .then_some(())
+            .ok_or_else(|| Rejection::ParentStarted {
+                id: parent.id.clone(),
+            })
+    }
+
     /// Creates tasks in order, so that each can be the parent of later ones.
     pub(crate) fn create(
         &mut self,
@@ -245,6 +294,20 @@ impl State {
             || options.delay_ms > 0 && self.feature_level().has(Feature::RelativeDelays);
         has_same_attempts && has_same_time && has_same_fields(row, task)
     }
+}
+
+fn has_links<'a>(
+    row: &TaskRow,
+    links: &Links,
+    find: impl Fn(&TaskId) -> Option<&'a TaskRow>,
+) -> bool {
+    let is_same_parent = match (&links.parent, row.parent()) {
+        // The parent may have been deleted since.
+        (Some(id), Some(seq)) => find(id).is_none_or(|parent| parent.seq == seq),
+        (None, None) => true,
+        _ => false,
+    };
+    row.group().map_or("", |group| group) == &*links.group && is_same_parent
 }
 
 fn existing(row: &TaskRow) -> Created {

@@ -1,12 +1,13 @@
 //! How much a planned change adds to the protected bytes of its namespace.
 
-use super::actions::Scans;
 use super::{
-    Condition, CreatePlan, Effect, ExtendPlan, PlannedEffect, SettleAction, SettlePlan,
+    Condition, CreatePlan, Effect, ExtendPlan, PlannedEffect, Scans, SettleAction, SettlePlan,
     TargetQueue, Write,
 };
 use crate::data::{Demand, OutcomeClass, State};
-use crate::model::{Details, Feature, Links, QueueId, Seq, TaskRow, charge};
+use crate::model::{
+    Details, Feature, Link, Links, QueueId, Seq, StepOptions, TaskOptions, TaskRow, charge,
+};
 use limits::WRITE_ROW_BYTES;
 
 impl State {
@@ -20,7 +21,7 @@ impl State {
         else {
             return Demand::default();
         };
-        let (links, group) = (&options.links, &*options.links.group);
+        let group = &*options.links.group;
         let known = match queue {
             TargetQueue::Known(id) => Ok(*id),
             TargetQueue::New(_, name) => Err(name),
@@ -33,16 +34,7 @@ impl State {
                 .as_ref()
                 .map(|it| charge::unique_key(&it.key)),
             options.details.as_ref().map(|it| charge::details(it, "")),
-            (*links != Links::default()).then(|| charge::links(group)),
-            // Only the first child needs this.
-            links.parent.as_ref().map(|_| charge::PARENT_BYTES),
-            // The step that it waits with may need a row too.
-            options.step.is_set().then_some(2 * charge::STEP_BYTES),
-            // Whether the task joins a workflow depends on later creates.
-            (self.feature_level().has(Feature::WorkflowMembership)
-                && (links.parent.is_some()
-                    || options.details.as_ref().is_some_and(|it| it.needs_success)))
-            .then_some(charge::WORKFLOW_BYTES),
+            Some(self.link_bytes(options)),
         ];
         let memory =
             charges.into_iter().flatten().sum::<u64>() + self.new_group_bytes(known.ok(), group);
@@ -50,8 +42,41 @@ impl State {
             memory: memory as i64,
             payloads: task.payload.len() as i64,
         };
-        let replaced = replaced.and_then(|seq| self.tables.tasks.get(seq));
-        replaced.map_or(added, |row| added + self.demand_of_removal(row))
+        // A replaced step stays with its workflow.
+        let replaced = replaced
+            .and_then(|seq| self.row(seq))
+            .filter(|row| row.step().is_none());
+        replaced.map_or(added, |row| added + demand_of_removal(row))
+    }
+
+    /// The most that a new task's group and links add, to it and to the tasks that it names.
+    fn link_bytes(
+        &self,
+        TaskOptions {
+            links,
+            step,
+            details,
+            ..
+        }: &TaskOptions,
+    ) -> u64 {
+        let (level, has_parent) = (self.feature_level(), links.parent.is_some());
+        let bytes = |has: bool, bytes: u64| u64::from(has) * bytes;
+        if level.has(Feature::WorkflowRules) {
+            return bytes(!links.group.is_empty(), charge::links(&links.group))
+                + bytes(
+                    has_parent || *step != StepOptions::default(),
+                    charge::STEP_BYTES,
+                )
+                + bytes(has_parent, charge::STEP_BYTES);
+        }
+        let may_join = has_parent || details.as_ref().is_some_and(|it| it.needs_success);
+        bytes(*links != Links::default(), charge::links(&links.group))
+            + bytes(has_parent, charge::LEGACY_CHILDREN_BYTES)
+            + bytes(step.has_legacy_option(), 2 * charge::LEGACY_STEP_BYTES)
+            + bytes(
+                may_join && level.has(Feature::WorkflowMembership),
+                charge::LEGACY_WORKFLOW_BYTES,
+            )
     }
 
     pub(super) fn demand_of_settle(&self, plan: &SettlePlan) -> Demand {
@@ -65,39 +90,34 @@ impl State {
         let Some(row) = self.tables.tasks.get(*seq) else {
             return Demand::default();
         };
-        match self.result_keeper(*seq) {
+        match self.result_keeper(row) {
             Some(_) => Demand {
                 memory: result.len() as i64,
                 payloads: -i64::from(row.payload_bytes),
             },
-            None => self.demand_of_removal(row),
+            None => demand_of_removal(row),
         }
     }
 
     pub(super) fn demand_of_extend(&self, plan: &ExtendPlan) -> Demand {
-        match self.details(plan.seq) {
+        match self.row(plan.seq).and_then(TaskRow::details) {
             _ if plan.progress.is_empty() => Demand::default(),
-            Some(row) => {
-                Demand::of_change(row.charge(), charge::details(&row.details, &plan.progress))
-            }
+            Some(row) => Demand::of_change(
+                charge::details(&row.details, &row.progress),
+                charge::details(&row.details, &plan.progress),
+            ),
             None => Demand::of_change(0, charge::details(&Details::default(), &plan.progress)),
         }
     }
 
     /// A dead letter is protected already, but its group and the results of its children may not be.
-    pub(super) fn demand_of_redrive(&self, row: &TaskRow, scans: &mut Scans) -> Demand {
+    pub(crate) fn demand_of_redrive(&self, row: &TaskRow, scans: &mut Scans) -> Demand {
         let results = *scans.result_bytes.entry(row.seq).or_insert_with(|| {
             let results = self.unretained_results(row.seq);
-            results.map(|child| self.task_bytes(child)).sum()
+            results.map(charge::task).sum()
         });
-        let group = self.group(row.seq).map_or("", |group| group);
+        let group = row.group().map_or("", |group| group);
         Demand::of_change(0, results + self.new_group_bytes(Some(row.queue), group))
-    }
-
-    /// A redrive makes its workflow live, which keeps the last step.
-    pub(super) fn demand_of_live_workflow(&self, step: Seq) -> Demand {
-        let last = self.last_step_to_keep(step);
-        Demand::of_change(0, last.map_or(0, |row| self.task_bytes(row)))
     }
 
     pub(super) fn demand_of_effect(&self, planned: &PlannedEffect) -> Demand {
@@ -145,31 +165,27 @@ impl State {
         }
     }
 
-    /// The task for whose sake this one's result would be retained: its parent, or itself as a workflow's last step.
-    pub(super) fn result_keeper(&self, seq: Seq) -> Option<Seq> {
-        match self.tables.links.get(&seq).and_then(|row| row.parent) {
-            Some(parent) => self.are_results_awaited(parent).then_some(parent),
-            None => self.is_kept_once_completed(seq).then_some(seq),
+    /// The task for whose sake this one's result would be kept. A last step's result may always become history.
+    pub(super) fn result_keeper(&self, row: &TaskRow) -> Option<Seq> {
+        match row.extras().link.as_deref()? {
+            Link::Step(step) => step.parent,
+            Link::Legacy(link) => self.legacy_result_keeper(row.seq, link),
         }
     }
 
-    /// The task becomes history.
-    fn demand_of_removal(&self, row: &TaskRow) -> Demand {
-        Demand {
-            memory: -(self.task_bytes(row) as i64),
-            payloads: -i64::from(row.payload_bytes),
-        }
-    }
-
-    fn task_bytes(&self, row: &TaskRow) -> u64 {
-        charge::task(row) + self.extra_bytes(row.seq)
-    }
-
-    fn new_group_bytes(&self, queue: Option<QueueId>, group: &str) -> u64 {
+    pub(super) fn new_group_bytes(&self, queue: Option<QueueId>, group: &str) -> u64 {
         let has_turn = |queue| self.tables.turns.contains_key(&(queue, group.into()));
         match group.is_empty() || queue.is_some_and(has_turn) {
             true => 0,
             false => charge::group(group),
         }
+    }
+}
+
+/// The task becomes history.
+fn demand_of_removal(row: &TaskRow) -> Demand {
+    Demand {
+        memory: -(charge::task(row) as i64),
+        payloads: -i64::from(row.payload_bytes),
     }
 }

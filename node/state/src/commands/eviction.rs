@@ -138,7 +138,7 @@ impl State {
             let with_history = queue.error_histories.after(0).next();
             let with_long_error = queue.long_errors.after(0).next();
             if let Some(seq) = with_history {
-                self.take_errors(id, seq);
+                self.take_errors(seq);
                 return Some(Evicted::Errors);
             }
             if let Some(seq) = with_long_error {

@@ -1,7 +1,7 @@
 //! Starts a new incarnation (the cluster's epoch) after a restore or a recovery from quorum loss.
 
 use crate::data::State;
-use crate::model::{LogPosition, Seq};
+use crate::model::{LogPosition, Seq, TaskRow};
 
 impl State {
     /// Prepares the state for the first member of a later incarnation. `at` is the last applied entry, renumbered under
@@ -25,9 +25,13 @@ impl State {
         let running: Vec<Seq> = self.index.leases.iter().map(|(_, seq)| *seq).collect();
         let now = self.now();
         for seq in running {
-            self.update(seq, |row| row.history_mut().phase = now.available());
+            match self.row(seq).is_some_and(TaskRow::is_stopping) {
+                true => self.let_go(seq),
+                false => _ = self.update(seq, |row| row.history_mut().phase = now.available()),
+            }
             self.stop_if_result_is_missing(seq);
         }
+        self.advance_workflows();
         self.reset_record_leases();
     }
 }

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Claim;
 use crate::data::State;
-use crate::model::{Feature, NamespaceId, Phase, Seq, sqs};
+use crate::model::{Delay, Feature, NamespaceId, Phase, Seq, sqs};
 
 /// Deferred suspects return one by one within this time, so a worker that has finished one soon finds the next.
 const DEFERRAL_MS_MAX: u64 = 5_000;
@@ -38,9 +38,7 @@ impl State {
         let jitter = xxh3_64_with_seed(&seq.0.to_le_bytes(), self.revision());
         let (now, wait_ms) = (self.now(), 1 + jitter % DEFERRAL_MS_MAX);
         let delayed = match now.level.has(Feature::ProgressClearsSuspects) {
-            true => Phase::Isolated {
-                until_ms: now.delay_time_ms.after(wait_ms),
-            },
+            true => Phase::Retryable(Delay::Isolation(now.delay_time_ms.after(wait_ms))),
             false => now.retryable(wait_ms),
         };
         self.update(seq, |row| row.history_mut().phase = delayed);
@@ -56,8 +54,9 @@ impl State {
             let history = row.history();
             history.excused_expirations < history.lease_expirations
                 && 2 * u32::from(history.lease_expirations) < self.max_lease_expirations(row)
+                && row.details().is_none_or(|it| *it.progress != *progress)
         });
-        if is_excusable && self.details(seq).is_none_or(|it| *it.progress != *progress) {
+        if is_excusable {
             self.update(seq, |row| {
                 let history = row.history_mut();
                 history.excused_expirations = history.lease_expirations;

@@ -1,32 +1,38 @@
 //! Dead-letters a task whose payload is damaged on every member. The task stays as a record of the loss.
 
 use crate::data::State;
-use crate::model::{Feature, Phase, Seq, failure};
+use crate::model::{Feature, Phase, Seq, TaskState, failure};
 
 impl State {
-    /// Does nothing if the task has no payload any more. A completed task stays completed, and a running one
-    /// may still complete.
+    /// Does nothing if the task has no payload any more. A completed task stays completed, a running one may still
+    /// complete, and a step fails only in its turn.
     pub(super) fn lose_payload(&mut self, seq: Seq) {
-        match self.tables.tasks.get(seq) {
-            Some(row)
-                if self.feature_level().has(Feature::RunWithoutPayload)
-                    && let Some((lease, granted_ms)) = row.history().phase.running() =>
-            {
-                let phase =
-                    Phase::RunningWithoutPayload(lease.clone(), granted_ms.unwrap_or(row.lease_ms));
-                self.update(seq, |row| row.enter(phase));
-                return;
-            }
-            Some(row) if row.may_run() => {}
-            Some(row) if row.payload().is_some() => return self.drop_payload(seq),
-            _ => return,
+        let (now, row) = (self.now(), self.row(seq));
+        let Some((row, task_state)) = row.map(|row| (row, row.state())) else {
+            return;
+        };
+        let awaits_turn =
+            row.step().is_some() && matches!(task_state, TaskState::Pending | TaskState::Cancelled);
+        if task_state == TaskState::Running && now.level.has(Feature::RunWithoutPayload) {
+            self.update(seq, |row| {
+                let (lease_ms, history) = (row.lease_ms, row.history_mut());
+                history.has_payload = false;
+                // The stored form has no other way to name the duration.
+                if let Phase::Running(running) = &mut history.phase
+                    && running.granted_ms == 0
+                {
+                    running.granted_ms = lease_ms;
+                }
+            });
+        } else if row.may_run() && !awaits_turn {
+            let error_before = self.update(seq, |row| {
+                let history = row.history_mut();
+                (history.phase, history.has_payload) = (now.discarded(), false);
+                history.error.replace(failure::PAYLOAD_LOST.into())
+            });
+            self.record_outcome(seq, error_before.flatten(), Some(now.wall_time_ms));
+        } else if row.payload().is_some() {
+            self.drop_payload(seq);
         }
-        let finished_ms = self.now().wall_time_ms;
-        let error_before = self.update(seq, |row| {
-            let history = row.history_mut();
-            history.phase = Phase::Discarded { finished_ms };
-            history.error.replace(failure::PAYLOAD_LOST.into())
-        });
-        self.record_outcome(seq, error_before.flatten(), Some(finished_ms));
     }
 }

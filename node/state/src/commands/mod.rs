@@ -18,6 +18,7 @@ mod incarnation;
 mod isolation;
 mod legacy_eviction;
 mod length_limits;
+mod linked_batch;
 mod lost_payloads;
 mod members;
 mod outcome;

@@ -51,13 +51,18 @@ pub enum Outcome {
         results: Vec<Result<Settled, Rejection>>,
         positions: Vec<u32>,
     },
+    /// In place of `Created`, if the task at this position has rejected an atomic batch. From feature level 11 on.
+    BatchRejected {
+        at: u32,
+        rejection: Rejection,
+    },
 }
 
 /// How far a bulk action has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkProgress {
     pub tasks: u64,
-    /// Tasks that a delete has kept for a workflow.
+    /// Tasks that the action has left alone, such as the steps of a running workflow.
     pub spared: u64,
     /// Tasks that it has deleted although a workflow needed them. `Outcome::Erased` carries this between members.
     #[serde(skip)]

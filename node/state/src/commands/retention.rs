@@ -17,19 +17,11 @@ impl State {
                 .or_else(|| self.next_finished_to_delete(0))
                 .or_else(|| self.next_over_count());
             match next {
-                // Only a task that could be retried comes due while other steps depend on it.
-                Some(seq) if self.is_shared(seq) || self.is_kept_step(seq) => {
-                    self.drop_payload(seq)
-                }
+                Some(seq) if self.outlives_its_payload(seq) => self.drop_payload(seq),
                 Some(seq) => self.delete(seq),
                 None => return,
             }
         }
-    }
-
-    fn is_kept_step(&self, seq: Seq) -> bool {
-        let row = self.tables.tasks.get(seq);
-        row.is_some_and(|row| self.is_kept(row))
     }
 
     /// The next finished task whose retention has ended. Under pressure, it must also be at least `age_ms_min` old.

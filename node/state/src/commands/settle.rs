@@ -10,7 +10,7 @@ use super::outcome::Settled;
 use crate::data::{State, Tier};
 use crate::model::{
     Backoff, Caller, Completion, Evicted, Feature, LastSettle, Name, Now, Permission, Phase,
-    Rejection, RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
+    Rejection, RunningLease, Seq, SettleKind, Stage, TaskId, TaskRow, TaskState, Token,
 };
 use limits::NOT_BEFORE_AHEAD_MS_MAX;
 use limits::legacy::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY};
@@ -76,6 +76,8 @@ pub struct ExtendPlan {
     lease_ms: u64,
     /// Empty keeps the current progress.
     pub progress: String,
+    /// Set if the step is stopping.
+    cancelled: Option<Rejection>,
 }
 
 impl SettleAction {
@@ -93,6 +95,9 @@ impl Settle {
     pub(crate) fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
         let Settle { lease, action } = self;
         let row = state.leased(&lease)?;
+        if row.is_stopping() && state.holds(row, &lease) {
+            return Err(Rejection::LeaseCancelled { id: lease.id });
+        }
         // A discarded task accepts only a late completion.
         let is_final = row.state() == TaskState::Discarded;
         let accepts_late = !is_final || matches!(action, SettleAction::Complete { .. });
@@ -181,17 +186,22 @@ impl Settle {
 
 impl Extend {
     pub(crate) fn check(self, state: &State) -> Result<ExtendPlan, Rejection> {
+        let mut plan = self.plan(state)?;
+        plan.cancelled.take().map_or(Ok(plan), Err)
+    }
+
+    fn plan(self, state: &State) -> Result<ExtendPlan, Rejection> {
         let row = state.leased(&self.lease)?;
         let is_final = row.state() == TaskState::Discarded;
         // Since the lease expired, another task may have taken the last concurrency slot.
         let may_run_again =
             !is_final && state.may_resume(row, &self.lease) && state.has_free_slot(row);
-        let has_time = state.run_until_ms(row.seq) > state.now().lease_time_ms;
+        let has_time = row.run_until_ms() > state.now().lease_time_ms;
         if !has_time || !may_run_again && !state.holds(row, &self.lease) {
             return Err(Rejection::LeaseLost { id: self.lease.id });
         }
         let running = row.history().phase.running();
-        let granted_ms = running.and_then(|(_, granted_ms)| granted_ms);
+        let granted_ms = running.map(|it| it.granted_ms).filter(|ms| *ms > 0);
         let lease_ms = match self.lease_ms {
             0 => granted_ms.unwrap_or(row.lease_ms).into(),
             requested => requested,
@@ -200,36 +210,67 @@ impl Extend {
             seq: row.seq,
             lease_ms,
             progress: String::new(),
+            cancelled: row
+                .is_stopping()
+                .then_some(Rejection::LeaseCancelled { id: self.lease.id }),
         })
     }
 
     /// Returns the granted lease duration in milliseconds.
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
         let (seq, now_ms) = (plan.seq, state.tables.meta.lease_time_ms);
-        let until_ms = now_ms.after(plan.lease_ms).min(state.run_until_ms(seq));
-        state.update(seq, |row| match &mut row.history_mut().phase {
-            Phase::Running(running)
-            | Phase::RunningFor(running, _)
-            | Phase::RunningWithoutPayload(running, _) => {
-                running.deadline_ms = until_ms;
+        let until_ms = state.update(seq, |row| {
+            let until_ms = now_ms.after(plan.lease_ms).min(row.run_until_ms());
+            match &mut row.history_mut().phase {
+                Phase::Running(running) => running.deadline_ms = until_ms,
+                // The original claim id is gone, so a retry of that claim gets other tasks.
+                expired => {
+                    *expired = Phase::Running(RunningLease::new(until_ms, Arc::default(), 0))
+                }
             }
-            // The original claim id is gone, so a retry of that claim gets other tasks.
-            expired => {
-                *expired = Phase::Running(RunningLease {
-                    deadline_ms: until_ms,
-                    holder: Arc::default(),
-                    position: 0,
-                });
-            }
+            until_ms
         });
         state.excuse_expirations(seq, &plan.progress);
         state.set_progress(seq, &plan.progress);
-        until_ms.since(now_ms)
+        until_ms.expect("the planned task exists").since(now_ms)
     }
 }
 
 impl State {
-    /// Returns the granted lease duration in milliseconds.
+    /// Any settle of a step that is stopping lets go of it, but only a release succeeds.
+    pub(super) fn settle(
+        &mut self,
+        by: Option<&Caller>,
+        settle: Settle,
+    ) -> Result<Settled, Rejection> {
+        let Lease { namespace, id, .. } = &settle.lease;
+        self.check_owner(namespace)?;
+        self.check_task(by, Permission::Work, namespace, id)?;
+        let (namespace, kind) = (namespace.clone(), kind(&settle.action));
+        match settle.check(self) {
+            Ok(plan) => self
+                .check_result_space(&plan)
+                .map(|()| Settle::act(self, plan)),
+            Err(Rejection::LeaseCancelled { id })
+                if let Some(seq) = self.task(&namespace, &id).map(|it| it.seq) =>
+            {
+                self.let_go(seq);
+                let (row, revision) = (
+                    self.row(seq).filter(|_| kind == SettleKind::Release),
+                    self.revision(),
+                );
+                row.map(|row| Settled {
+                    state: row.state(),
+                    revision,
+                })
+                .ok_or(Rejection::LeaseLost { id })
+            }
+            Err(rejection) => Err(rejection),
+        }
+    }
+
+    /// Returns the granted lease duration in milliseconds. For a step that is stopping, it renews the lease, and yet
+    /// fails: its worker must stop the handler, and the next steps must wait for that.
     pub(crate) fn extend(
         &mut self,
         by: Option<&Caller>,
@@ -239,10 +280,12 @@ impl State {
         let Lease { namespace, id, .. } = &extend.lease;
         self.check_task(by, Permission::Work, namespace, id)?;
         let namespace = namespace.clone();
-        let mut plan = ExtendPlan {
-            progress,
-            ..extend.check(self)?
-        };
+        let mut plan = extend.plan(self)?;
+        if let Some(cancelled) = plan.cancelled.take() {
+            Extend::act(self, plan);
+            return Err(cancelled);
+        }
+        plan.progress = progress;
         // The lease matters more than the progress.
         if self
             .check_space(&namespace, self.demand_of_extend(&plan), Tier::Worker)
@@ -255,11 +298,11 @@ impl State {
     }
 
     /// Rejects a complete whose result will be retained, if it does not fit. Other results are history.
-    pub(super) fn check_result_space(&self, plan: &SettlePlan) -> Result<(), Rejection> {
+    fn check_result_space(&self, plan: &SettlePlan) -> Result<(), Rejection> {
         let SettlePlan::New { seq, .. } = plan else {
             return Ok(());
         };
-        let parent = self.result_keeper(*seq);
+        let parent = self.row(*seq).and_then(|row| self.result_keeper(row));
         let parent = parent.and_then(|parent| self.tables.tasks.get(parent));
         let Some((parent, (namespace, _))) =
             parent.and_then(|row| Some((row, self.queue_names(row.queue)?)))
@@ -286,7 +329,9 @@ impl State {
         let history = row.history();
         let has_run_out = match row.state() {
             TaskState::Available | TaskState::Retryable => true,
-            TaskState::Discarded => row.payload().is_some(),
+            TaskState::Discarded => {
+                row.may_run() && row.step().is_none_or(|it| it.stage == Stage::Open)
+            }
             _ => false,
         };
         self.feature_level().has(Feature::LateSettles)
@@ -346,17 +391,15 @@ fn settle_row(
                 finished_ms: now.wall_time_ms,
                 result: Vec::from(result).into(),
             };
-            history.phase = match keeps_payload {
-                true => Phase::CompletedWithPayload(done),
-                false => Phase::Completed(done),
-            };
+            history.phase = Phase::Completed(done);
+            history.has_payload &= keeps_payload;
         }
         SettleAction::Fail {
             mut error,
             retry_after_ms,
             ..
         } => {
-            history.failures += 1;
+            history.failures = history.failures.saturating_add(1);
             let error_bytes_max = match (is_low_on_memory, is_final) {
                 (true, false) => ERROR_BYTES_LOW_MEMORY,
                 (true, true) if now.level.has(Feature::Redrive) => DISCARDED_ERROR_BYTES_LOW_MEMORY,
@@ -368,7 +411,7 @@ fn settle_row(
                 now.discarded()
             } else {
                 let wait_ms =
-                    retry_after_ms.unwrap_or_else(|| backoff.wait_ms(history.failures, seq));
+                    retry_after_ms.unwrap_or_else(|| backoff.wait_ms(history.failures.into(), seq));
                 now.retryable(wait_ms.min(NOT_BEFORE_AHEAD_MS_MAX))
             };
         }

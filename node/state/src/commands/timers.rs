@@ -5,7 +5,7 @@ use super::attempts::AfterExpiration;
 use super::settle::{Settle, SettleAction, SettlePlan};
 use crate::data::State;
 use crate::index::first_until;
-use crate::model::{Feature, LeaseTime, Seq, WallTime, failure};
+use crate::model::{Feature, LeaseTime, Seq, TaskRow, WallTime, failure};
 
 /// The earliest time on each clock at which a timer fires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,6 +32,7 @@ impl State {
         self.reopen_rate_limited();
         self.expire_group_starts();
         self.end_group_pauses();
+        self.close_due_workflows();
         self.enforce_retention();
         self.expire_record_leases();
         self.expire_records();
@@ -52,6 +53,7 @@ impl State {
         let moments = [
             index.due.first().map(|(at, _)| *at),
             self.next_expiration().map(|(at, _)| at),
+            self.next_closing().map(|(at, _)| at),
             delays.map(|until| meta.wall_time_at(until)),
             rate_limited.map(|at| meta.wall_time_at(at)),
             index
@@ -88,10 +90,14 @@ impl State {
                 return;
             };
             self.abandon(seq);
+            self.advance_workflows();
         }
     }
 
     fn abandon(&mut self, seq: Seq) {
+        if self.row(seq).is_some_and(TaskRow::is_stopping) {
+            return self.let_go(seq);
+        }
         if self.time_out(seq) {
             return;
         }
@@ -135,7 +141,10 @@ impl State {
 
     /// Fails the attempt if it has exceeded its timeout, and returns whether it did.
     pub(crate) fn time_out(&mut self, seq: Seq) -> bool {
-        if self.run_until_ms(seq) > self.now().lease_time_ms {
+        if self
+            .row(seq)
+            .is_none_or(|row| row.run_until_ms() > self.now().lease_time_ms)
+        {
             return false;
         }
         let fail = SettlePlan::New {

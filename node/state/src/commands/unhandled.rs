@@ -19,9 +19,9 @@ impl State {
     /// Makes the claim of a task that was just released count for neither rate limits nor expiration.
     pub(super) fn undo_start(&mut self, queue: QueueId, seq: Seq) {
         self.refund_start(queue, seq);
-        let has_expiration = self.expires(seq).is_some();
-        let has_failed = self.tables.errors.contains_key(&seq);
         self.update(seq, |row| {
+            let (has_expiration, has_failed) =
+                (row.expires_ms().is_some(), !row.errors().is_empty());
             let history = row.history_mut();
             if has_expiration && !history.unhandled().has_started {
                 // Only a task without a token can expire.

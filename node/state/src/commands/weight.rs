@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::{Claim, Command, Effect, EffectTarget, SettingsChange, Target, Write};
 use crate::data::State;
-use crate::model::{Creation, Feature, Name, TaskId};
+use crate::model::{Creation, Feature, Name, TaskId, When};
 use limits::{BATCH_ITEMS_MAX, CLEANUP_CHAIN_STEPS_MAX, ENTRY_WEIGHT_MAX, RESPONSE_BYTES_MAX};
 
 /// A pass over a whole queue or workflow, whose size is not worth finding out.
@@ -120,7 +120,7 @@ impl State {
         let (mut cleanup_parents, mut chained) = (HashSet::new(), 0);
         for new in creates.rev() {
             let parent = new.options.links.parent.as_ref();
-            if new.options.step.is_cleanup && !level.has(Feature::ShortStopReasons) {
+            if new.options.step.when == When::Cleanup && !level.has(Feature::ShortStopReasons) {
                 chained += usize::from(cleanup_parents.contains(&new.task.id));
                 cleanup_parents.extend(parent);
                 if chained > CLEANUP_CHAIN_STEPS_MAX {
@@ -174,16 +174,12 @@ impl State {
 
     /// Whether the task has neither a parent nor children. One that does not exist yet may get them.
     fn is_alone(&self, namespace: &Name, id: &TaskId) -> bool {
-        self.task(namespace, id).is_some_and(|row| {
-            let seq = row.seq;
-            self.parent(seq).is_none()
-                && !self.tables.parents.contains_key(&seq)
-                && self.step(seq).is_none()
-        })
+        self.task(namespace, id)
+            .is_some_and(|row| row.extras().link.is_none())
     }
 }
 
 fn may_move_steps(new: &Creation) -> bool {
     let options = &new.options;
-    options.step.is_cleanup || options.unique.is_some() && options.links.parent.is_some()
+    options.step.when == When::Cleanup || options.unique.is_some() && options.links.parent.is_some()
 }

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{
-    AttemptError, AttemptStart, Direction, ErrorsRow, Feature, Part, QueueId, Seq, WallTime,
-};
+use crate::model::{AttemptError, AttemptStart, Feature, Seq, WallTime};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
 
 impl State {
@@ -42,8 +40,9 @@ impl State {
         if !self.feature_level().has(Feature::ErrorHistory) {
             return;
         }
-        let row = self.tables.errors.get(&seq);
-        let mut errors = row.map_or_else(Vec::new, |row| row.errors.to_vec());
+        let mut errors = self
+            .row(seq)
+            .map_or_else(Vec::new, |row| row.errors().to_vec());
         if let (Some(last), Some(text)) = (errors.last_mut(), before) {
             let end = text.floor_char_boundary(EARLIER_ERROR_BYTES_MAX);
             last.text = Box::from(&text[..end]);
@@ -57,39 +56,17 @@ impl State {
             return;
         }
         errors.drain(..errors.len().saturating_sub(ERRORS_MAX));
-        let errors = errors.into();
-        self.set_errors(ErrorsRow { seq, errors });
-        while self.tables.errors.bytes() > self.limits.errors_bytes_max
-            && let Some((oldest, _)) = self.tables.errors.get_min()
-            && let Some(task) = self.tables.tasks.get(*oldest)
+        self.amend_extras(seq, |extras| extras.errors = Some(errors.into()));
+        while self.index.errors_bytes > self.limits.errors_bytes_max
+            && let Some(oldest) = (self.index.queues.iter())
+                .filter_map(|it| it.error_histories.after(0).next())
+                .min()
         {
-            self.take_errors(task.queue, task.seq);
+            self.take_errors(oldest);
         }
     }
 
-    /// The task must exist.
-    pub(super) fn set_errors(&mut self, row: ErrorsRow) {
-        let Some(queue) = self.tables.tasks.get(row.seq).map(|task| task.queue) else {
-            return;
-        };
-        self.index.queues[queue]
-            .error_histories
-            .track(Direction::Add, row.seq);
-        self.index
-            .charge(Direction::Add, queue, Part::History, row.bytes());
-        if let Some(before) = self.tables.errors.set(row, &mut self.scratch) {
-            self.index
-                .charge(Direction::Remove, queue, Part::History, before.bytes());
-        }
-    }
-
-    pub(crate) fn take_errors(&mut self, queue: QueueId, seq: Seq) {
-        if let Some(row) = self.tables.errors.take(&seq, &mut self.scratch) {
-            self.index.queues[queue]
-                .error_histories
-                .track(Direction::Remove, seq);
-            self.index
-                .charge(Direction::Remove, queue, Part::History, row.bytes());
-        }
+    pub(crate) fn take_errors(&mut self, seq: Seq) {
+        self.amend_extras(seq, |extras| extras.errors = None);
     }
 }

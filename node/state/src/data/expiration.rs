@@ -5,13 +5,7 @@
 //! that reaches an expired task discards it.
 
 use super::state::State;
-use crate::model::{DetailsRow, Feature, Seq, TaskRow, WallTime, failure};
-
-impl TaskRow {
-    pub(crate) fn can_expire(&self) -> bool {
-        self.history().token == 0 && self.finished_ms().is_none()
-    }
-}
+use crate::model::{Feature, Seq, TaskRow, WallTime, failure};
 
 impl State {
     pub(crate) fn expire_tasks(&mut self, budget: &mut usize) {
@@ -21,6 +15,7 @@ impl State {
             && at <= self.now().wall_time_ms
         {
             self.expire(seq);
+            self.advance_workflows();
             *budget -= 1;
         }
     }
@@ -33,20 +28,24 @@ impl State {
     }
 
     pub(crate) fn is_expired(&self, row: &TaskRow) -> bool {
-        row.history().token == 0 && self.is_past_expiration(row)
+        row.is_expired(self.now().wall_time_ms)
     }
 
     pub(crate) fn is_past_expiration(&self, row: &TaskRow) -> bool {
-        let has_passed = |expires| expires < self.now().wall_time_ms;
-        self.expires(row.seq).is_some_and(has_passed)
+        row.expires_ms()
+            .is_some_and(|at| at < self.now().wall_time_ms)
     }
 
     pub(crate) fn expire(&mut self, seq: Seq) {
         let now = self.now();
         let Some((queue, earlier_error)) = self.update(seq, |row| {
+            let error = match row.step().is_some_and(|step| step.is_held) {
+                true => failure::NOT_RELEASED,
+                false => failure::EXPIRED,
+            };
             let history = row.history_mut();
             history.phase = now.discarded();
-            let earlier_error = history.error.replace(failure::EXPIRED.into());
+            let earlier_error = history.error.replace(error.into());
             let is_eager = now.level.has(Feature::EagerExpiration);
             (row.queue, earlier_error.filter(|_| is_eager))
         }) else {
@@ -57,34 +56,12 @@ impl State {
         self.index.ready_queues.insert(queue);
     }
 
-    /// Lets a finished task run again although its `expires_ms` has passed. From feature level 6 on.
+    /// Lets a task run although its expiration has passed. From feature level 6 on.
     pub(crate) fn clear_past_expiration(&mut self, seq: Seq) {
-        let row = self.tables.tasks.get(seq);
         if self.feature_level().has(Feature::EagerExpiration)
-            && row.is_some_and(|row| self.is_expired(row))
-            && let Some(details) = self.details(seq)
+            && self.row(seq).is_some_and(|row| self.is_expired(row))
         {
-            let mut row = DetailsRow::clone(details);
-            row.details.expires_ms = WallTime::NONE;
-            self.set_details(row);
+            self.amend(seq, TaskRow::clear_expiration);
         }
-    }
-
-    /// Keeps the task in the index of expirations for as long as it exists and can expire.
-    pub(crate) fn index_expiration(&mut self, seq: Seq) {
-        let Some(expires) = self.expires(seq) else {
-            return;
-        };
-        let row = self.tables.tasks.get(seq);
-        match row.is_some_and(|row| row.can_expire()) {
-            true => self.index.expirations.insert((expires, seq)),
-            false => self.index.expirations.remove(&(expires, seq)),
-        };
-        self.index_key(seq);
-    }
-
-    pub(crate) fn expires(&self, seq: Seq) -> Option<WallTime> {
-        let expires = self.details(seq)?.details.expires_ms;
-        (expires != WallTime::NONE).then_some(expires)
     }
 }

@@ -6,8 +6,8 @@ use super::state::State;
 use crate::format::{InvalidSnapshot, Row};
 use crate::index::{IdAllocator, SEQ_MAX};
 use crate::model::{
-    AccessRow, Feature, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, SettingsRow,
-    TaskRow, WriteRow,
+    AccessRow, Feature, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, Seq,
+    SettingsRow, TaskRow, WriteRow,
 };
 use crate::queue::intern_texts;
 
@@ -32,7 +32,6 @@ impl Loader {
     pub fn row(&mut self, row: Row<'_>) -> Result<(), InvalidSnapshot> {
         let state = &mut self.state;
         let tables = &state.tables;
-        let has_task = |seq| tables.tasks.get(seq).is_some();
         match row {
             Row::Namespace(id, name) => return self.namespace(id, name),
             Row::Queue(row) => return self.queue(row.into_owned()),
@@ -69,14 +68,6 @@ impl Loader {
                 bail_invalid!("the ownership row is duplicated");
             }
             Row::Ownership(row) => state.set_ownership(row.into_owned()),
-            Row::Key(row) => {
-                tables.keys.check_next(&row, has_task(row.seq))?;
-                state.insert_key(row.into_owned());
-            }
-            Row::Links(row) => {
-                tables.links.check_next(&row, has_task(row.seq))?;
-                state.set_links(row.into_owned());
-            }
             Row::Turn(row) => {
                 let queue = state.index.queues.get(row.queue.0 as usize);
                 let group = queue.and_then(|queue| queue.groups.get(&row.group));
@@ -95,43 +86,20 @@ impl Loader {
                 tables.groups.check_next(&row, is_valid)?;
                 state.set_group(row.into_owned());
             }
-            Row::Step(row) => {
-                let is_earlier = |named| tables.steps.contains_key(&named);
-                let is_valid = has_task(row.seq) && row.waits_with.is_none_or(is_earlier);
-                tables.steps.check_next(&row, is_valid)?;
-                state.set_step(row.into_owned());
-            }
-            Row::Workflow(row) => {
-                let is_valid = has_task(row.seq) && row.workflow <= row.seq;
-                tables.workflows.check_next(&row, is_valid)?;
-                state.insert_membership(row.into_owned());
-            }
-            Row::Parent(row) => {
-                tables.parents.check_next(&row, has_task(row.seq))?;
-                state.set_parent(row.into_owned());
-            }
             Row::Schedule(row) => {
                 let is_known = state.is_valid_row(row.namespace, row.revision);
                 tables.schedules.check_next(&row, is_known)?;
                 state.put_schedule(row.into_owned());
             }
-            Row::Errors(row) => {
-                tables.errors.check_next(&row, has_task(row.seq))?;
-                state.set_errors(row.into_owned());
-            }
-            Row::StartedErrors(row, starts) => {
-                tables.errors.check_next(&row, has_task(row.seq))?;
-                let mut row = row.into_owned();
-                for (error, start) in row.errors.iter_mut().zip(starts) {
-                    error.start = start;
-                    state.worker_names.share(&mut error.start);
-                }
-                state.set_errors(row);
-            }
-            Row::Details(row) => {
-                tables.details.check_next(&row, has_task(row.seq))?;
-                state.insert_details(row.into_owned());
-            }
+            Row::Key(seq, _)
+            | Row::Links { seq, .. }
+            | Row::LegacyChildren(seq, _)
+            | Row::Errors(seq, _)
+            | Row::StartedErrors(seq, ..)
+            | Row::Details(seq, _)
+            | Row::LegacyStep(seq, _)
+            | Row::LegacyWorkflow(seq, _)
+            | Row::Step(seq, _) => return self.extra(seq, row),
         }
         Ok(())
     }
@@ -181,6 +149,8 @@ impl Loader {
     }
 
     fn task(&mut self, mut row: TaskRow) -> Result<(), InvalidSnapshot> {
+        // They follow in rows of their own.
+        row.extras = None;
         let clock_goes_back = self.state.feature_level().has(Feature::DelayClock);
         let State { tables, index, .. } = &mut self.state;
         let last = tables.tasks.last();
@@ -200,6 +170,25 @@ impl Loader {
         }
         self.state.insert(row);
         Ok(())
+    }
+
+    fn extra(&mut self, seq: Seq, mut row: Row<'_>) -> Result<(), InvalidSnapshot> {
+        let state = &mut self.state;
+        let Some(queue) = state.row(seq).map(|task| task.queue) else {
+            bail_invalid!("a row of task {seq} is orphaned");
+        };
+        match &mut row {
+            Row::Links { group, .. } => {
+                *group = group.take().map(|it| state.shared_group_name(queue, it))
+            }
+            Row::StartedErrors(.., starts) => starts
+                .iter_mut()
+                .for_each(|it| state.worker_names.share(it)),
+            _ => {}
+        }
+        state
+            .amend_extras(seq, |extras| extras.load(seq, row))
+            .unwrap_or(Ok(()))
     }
 
     fn record(&mut self, row: RecordRow) -> Result<(), InvalidSnapshot> {

@@ -66,7 +66,7 @@ impl State {
         if let Some(queue) = queue {
             let first = self.index.queues[queue].tasks.after(0).next();
             match first {
-                Some(seq) => self.delete(seq),
+                Some(seq) => self.delete_with_workflow(seq),
                 None if self.index.queues[queue].groups.has_overrides() => {
                     self.reset_groups(queue, 1)
                 }

@@ -70,8 +70,7 @@ impl State {
     /// The free concurrency slots of the task's queue and of its group.
     pub(crate) fn free_slots(&self, row: &TaskRow) -> (u64, u64) {
         let queue = &self.index.queues[row.queue];
-        let group = self.group(row.seq);
-        let group = group.and_then(|group| queue.groups.get(group));
+        let group = row.group().and_then(|group| queue.groups.get(group));
         let in_queue = queue.counts[TaskState::Running as usize];
         let settings = &queue.settings;
         let group_max = settings

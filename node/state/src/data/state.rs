@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
 use crate::model::{
-    CapacityRow, EffectiveSettings, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, Seq,
-    SettingsRow, Token, WorkerNames,
+    CapacityRow, EffectiveSettings, Evicted, Evictions, Level, Limits, Name, NamespaceId, Now,
+    QueueId, Seq, SettingsRow, Token, WorkerNames,
 };
 
 #[derive(Default)]
@@ -29,9 +29,11 @@ pub struct State {
     pub(crate) new_token: Token,
     /// The payload changes of the entry being applied.
     pub(crate) effects: Vec<PayloadEffect>,
-    /// Parents that must follow a change of their children. Empty between changes.
+    /// The steps whose turn may have changed. Empty between commands.
+    pub(crate) due_steps: BTreeSet<Seq>,
+    /// Likewise for `legacy_workflows`.
     pub(crate) cascade: VecDeque<Seq>,
-    /// How many steps the entry being applied has stopped or resumed.
+    /// How many steps the entry being applied has changed for the sake of other steps.
     pub(crate) steps_moved: usize,
     pub(crate) worker_names: WorkerNames,
     pub(crate) scratch: Vec<u8>,
@@ -96,6 +98,13 @@ impl State {
     /// The `seq` of each task that finished or was deleted since the last call.
     pub fn take_finished(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.newly_finished)
+    }
+
+    pub(crate) fn count_eviction(&mut self, owner: Option<NamespaceId>, what: Evicted) {
+        if let Some(capacity) = &mut self.tables.capacity {
+            capacity.evicted[what as usize] += 1;
+            self.evictions.entry(owner).or_default()[what as usize] += 1;
+        }
     }
 
     pub(crate) fn now(&self) -> Now {

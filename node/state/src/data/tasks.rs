@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use super::results::Reads;
 use super::state::{PayloadEffect, State};
-use crate::model::{Direction, Name, QueueId, Seq, TaskId, TaskRow, TaskState, Totals};
+use crate::model::{Direction, Extras, Name, QueueId, Seq, TaskId, TaskRow, TaskState, Totals};
 
 impl State {
     pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
@@ -22,115 +21,122 @@ impl State {
         self.index.payload_bytes - self.index.ended_payload_bytes
     }
 
+    pub(crate) fn row(&self, seq: Seq) -> Option<&TaskRow> {
+        self.tables.tasks.get(seq).map(|row| &**row)
+    }
+
     pub(crate) fn insert(&mut self, mut row: TaskRow) {
         if let Some(history) = &mut row.history {
             self.worker_names.share(&mut history.start);
         }
-        let hash = row.rehash(&mut self.scratch);
-        self.tables.tasks_hash = self.tables.tasks_hash.wrapping_add(hash);
-        self.index.add(&row);
-        self.tables.tasks.insert(row);
+        self.index
+            .track_with_id(Direction::Add, &row, self.tables.meta.wall_time_ms);
+        self.tables.tasks.insert(row, &mut self.scratch);
     }
 
-    /// Applies `change` to a task, and drops its payload if that is no longer needed.
-    pub(crate) fn update<T>(
+    /// Changes a row, its hash and its index entries, and nothing else.
+    fn change<T>(&mut self, seq: Seq, change: impl FnOnce(&mut TaskRow) -> T) -> Option<T> {
+        let (index, now) = (&mut self.index, self.tables.meta.wall_time_ms);
+        self.tables.tasks.change(seq, &mut self.scratch, |row| {
+            index.track(Direction::Remove, row, now);
+            let changed = change(row);
+            index.track(Direction::Add, row, now);
+            changed
+        })
+    }
+
+    /// Changes what no other task depends on. The task keeps its revision.
+    pub(crate) fn amend<T>(
         &mut self,
         seq: Seq,
         change: impl FnOnce(&mut TaskRow) -> T,
     ) -> Option<T> {
-        let (revision, extra_bytes) = (self.revision(), self.extra_bytes(seq));
-        let shared = self.tables.tasks.get_mut(seq)?;
-        let links = self.tables.links.get(&seq).cloned();
-        let group = links.as_ref().and_then(|links| links.group.as_ref());
-        let row = Arc::make_mut(shared);
-        self.index.track(Direction::Remove, row, group, extra_bytes);
-        let before = u128::from_le_bytes(row.hash);
-        let state_before = row.state();
-        let had_payload = row.payload().is_some();
-        let (could_expire, read_before, liveness_before) =
-            (row.can_expire(), row.reads(), row.liveness());
-        let changed = change(row);
-        if !had_payload && row.payload().is_some() {
-            row.end_without_payload(self.tables.meta.wall_time_ms);
-        }
-        row.revision = revision;
-        let hash = row.rehash(&mut self.scratch);
-        self.index.track(Direction::Add, row, group, extra_bytes);
-        let (queue, task_state) = (row.queue, row.state());
-        let is_finished = row.finished_ms().is_some();
-        let (can_expire, reads, liveness) = (row.can_expire(), row.reads(), row.liveness());
-        if had_payload && row.payload().is_none() {
-            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
-        }
-        if is_finished {
-            self.newly_finished.push(seq.0);
-        }
-        let others = self.tables.tasks_hash.wrapping_sub(before);
-        self.tables.tasks_hash = others.wrapping_add(hash);
-        match task_state {
-            TaskState::Completed if state_before != task_state => {
-                self.totals(queue, |totals| totals.completed += 1);
-            }
-            TaskState::Discarded if state_before != task_state => {
-                self.totals(queue, |totals| totals.discarded += 1);
-            }
-            _ => {}
-        }
-        if state_before != task_state {
-            self.index_key(seq);
-        }
-        if could_expire != can_expire {
-            self.index_expiration(seq);
-        }
-        if liveness_before != liveness {
-            self.index_membership(seq);
-        }
-        if read_before != reads {
-            self.index_reader(seq);
-        }
-        if links.is_some() {
-            if task_state == TaskState::Completed && state_before != task_state {
-                self.index_child(seq);
-                self.pass_children_on(seq);
-                if state_before == TaskState::Discarded {
-                    self.uncount_failed_child(seq);
-                }
-            }
-            self.update_links(seq, is_finished.then_some(task_state));
-        }
-        if reads == Reads::No {
-            self.retain_result(seq);
+        let (changed, queue, is_legacy) = self.change(seq, |row| {
+            (change(row), row.queue, row.legacy_link().is_some())
+        })?;
+        if is_legacy {
+            self.index_retention(seq);
         }
         self.update_overfull(queue);
         Some(changed)
     }
 
-    /// The task must have finished.
-    pub(crate) fn drop_payload(&mut self, seq: Seq) {
-        self.update(seq, |row| {
-            let history = row.history_mut();
-            history.phase = history.phase.without_payload();
-        });
+    pub(crate) fn amend_extras<T>(
+        &mut self,
+        seq: Seq,
+        change: impl FnOnce(&mut Extras) -> T,
+    ) -> Option<T> {
+        self.amend(seq, |row| row.change_extras(change))
     }
 
+    /// Changes a task, drops its payload if that is no longer needed, and tells its group and its workflow.
+    pub(crate) fn update<T>(
+        &mut self,
+        seq: Seq,
+        change: impl FnOnce(&mut TaskRow) -> T,
+    ) -> Option<T> {
+        let (revision, now) = (self.revision(), self.now());
+        let (changed, before, after, queue, related) = self.change(seq, |row| {
+            let before = (row.state(), row.history().has_payload);
+            let related = row
+                .extras
+                .is_some()
+                .then(|| (row.progress(), row.legacy_facts()));
+            let changed = change(row);
+            row.reconcile_payload(now);
+            row.revision = revision;
+            (
+                changed,
+                before,
+                (row.state(), row.history().has_payload),
+                row.queue,
+                related,
+            )
+        })?;
+        let ((state_before, had_payload), (task_state, has_payload)) = (before, after);
+        if had_payload && !has_payload {
+            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
+        }
+        if TaskState::FINISHED.contains(&task_state) {
+            self.newly_finished.push(seq.0);
+        }
+        match task_state {
+            _ if state_before == task_state => {}
+            TaskState::Completed => self.totals(queue, |totals| totals.completed += 1),
+            TaskState::Discarded => self.totals(queue, |totals| totals.discarded += 1),
+            _ => {}
+        }
+        match related {
+            None => {}
+            Some((_, Some(facts))) => self.follow_legacy_change(seq, facts),
+            Some((progress, None)) => {
+                self.update_turn_of(seq);
+                self.follow_step(seq, progress);
+            }
+        }
+        self.update_overfull(queue);
+        Some(changed)
+    }
+
+    pub(crate) fn drop_payload(&mut self, seq: Seq) {
+        self.update(seq, |row| row.history_mut().has_payload = false);
+    }
+
+    /// A step may be deleted only from a closed workflow, or together with all other steps.
     pub(crate) fn delete(&mut self, seq: Seq) {
-        let is_needed = self.is_needed_result(seq);
+        let was_needed = self.is_needed_result(seq);
         let Some(row) = self.tables.tasks.remove(seq) else {
             return;
         };
         if row.payload().is_some() {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
-        let hash = u128::from_le_bytes(row.hash);
-        self.tables.tasks_hash = self.tables.tasks_hash.wrapping_sub(hash);
-        let (group, extra_bytes) = (self.group(seq).cloned(), self.extra_bytes(seq));
-        self.index.remove(&row, group.as_ref(), extra_bytes);
-        self.delete_key(&row);
-        self.delete_membership(seq);
-        self.delete_links(&row, is_needed);
-        self.take_errors(row.queue, seq);
-        self.index_expiration(seq);
-        self.tables.details.take(&seq, &mut self.scratch);
+        self.index
+            .track_with_id(Direction::Remove, &row, self.tables.meta.wall_time_ms);
+        match row.legacy_link() {
+            Some(link) => self.follow_legacy_delete(&row, link, was_needed),
+            None => self.update_turn(row.queue, row.group()),
+        }
         self.update_overfull(row.queue);
         self.remove_queue_if_empty(row.queue);
         // Wake requests that are waiting for the task to finish.

@@ -1,19 +1,34 @@
 //! Deduplication: a queue has at most one waiting task per unique key. Only creates enforce this. A failed task may
 //! wait alongside another with the same key, because otherwise its retries would block the other.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::{OtherEffects, State};
+use super::State;
 use crate::index::KeyHolder;
 use crate::model::{
-    Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow, WallTime, charge,
+    Direction, Feature, QueueId, Seq, TaskId, TaskRow, TaskState, UniqueKey, WallTime, When,
 };
+
+/// What the other parts of an atomic command do, as seen by one of its creates.
+#[derive(Default)]
+pub struct OtherEffects<'a> {
+    /// Tasks whose leases the transaction uses. They count as running even if the lease has expired, because a replaced
+    /// task loses its payload and could not continue.
+    pub held: HashSet<&'a TaskId>,
+    /// Tasks that the transaction finishes, which frees their unique keys.
+    pub finished: HashSet<&'a TaskId>,
+    /// Tasks that earlier effects create.
+    pub created: HashSet<&'a TaskId>,
+    /// How many tasks the command may create in all.
+    pub creates: usize,
+}
 
 impl State {
     /// Whether the task was created with the same unique key, or likewise without one. Always true up to feature level
     /// 4.
     pub(crate) fn has_key(&self, row: &TaskRow, unique: Option<&UniqueKey>) -> bool {
-        let found = self.tables.keys.get(&row.seq).map(|row| &*row.key);
+        let found = row.extras().unique_key.as_deref();
         !self.feature_level().has(Feature::ResendComparesKey)
             || found == unique.map(|unique| &*unique.key)
     }
@@ -44,36 +59,8 @@ impl State {
         ];
         let row = firsts.into_iter().flatten().min_by_key(|it| it.seq)?;
         let is_running = is_held(row) || row.state() == TaskState::Running;
-        Some((row, unique.replace && !is_running))
-    }
-
-    /// The task must exist.
-    pub(crate) fn insert_key(&mut self, row: UniqueKeyRow) {
-        let seq = row.seq;
-        self.recharge(seq, 0, charge::unique_key(&row.key));
-        self.tables.keys.set(row, &mut self.scratch);
-        self.index_key(seq);
-    }
-
-    /// Keeps a task's key in the index while the task is unfinished.
-    pub(crate) fn index_key(&mut self, seq: Seq) {
-        let Some(key) = self.tables.keys.get(&seq) else {
-            return;
-        };
-        let Some(row) = self.tables.tasks.get(seq) else {
-            return;
-        };
-        let holder = match row.state() {
-            _ if row.finished_ms().is_some() => None,
-            TaskState::Running => Some(KeyHolder::Running),
-            _ if self.is_expired(row) => Some(KeyHolder::Expired),
-            _ => Some(KeyHolder::Waiting),
-        };
-        let (queue, key) = (row.queue, key.key.clone());
-        self.unindex_key(queue, &key, seq);
-        self.index
-            .keys
-            .extend(holder.map(|it| (queue, key, it, seq)));
+        let is_cleanup = row.step().is_some_and(|step| step.when == When::Cleanup);
+        Some((row, unique.replace && !is_running && !is_cleanup))
     }
 
     /// Follows a change of the wall clock, in either direction.
@@ -83,21 +70,14 @@ impl State {
         }
         let now = self.now().wall_time_ms;
         let passed = (before.min(now), Seq::MIN)..(before.max(now), Seq::MIN);
-        let seqs = self.index.expirations.range(passed).map(|(_, seq)| *seq);
-        for seq in Vec::from_iter(seqs.filter(|seq| self.tables.keys.contains_key(seq))) {
-            self.index_key(seq);
+        let rows = self
+            .index
+            .expirations
+            .range(passed)
+            .filter_map(|(_, seq)| self.tables.tasks.get(*seq));
+        for row in Vec::from_iter(rows.filter(|row| row.extras().unique_key.is_some())) {
+            self.index.track_key(Direction::Remove, row, now);
+            self.index.track_key(Direction::Add, row, now);
         }
-    }
-
-    /// Cleans up after a task that was just deleted.
-    pub(crate) fn delete_key(&mut self, task: &TaskRow) {
-        if let Some(row) = self.tables.keys.take(&task.seq, &mut self.scratch) {
-            self.unindex_key(task.queue, &row.key, task.seq);
-        }
-    }
-
-    fn unindex_key(&mut self, queue: QueueId, key: &Arc<str>, seq: Seq) {
-        let mut holders = [KeyHolder::Waiting, KeyHolder::Running, KeyHolder::Expired].into_iter();
-        holders.any(|it| self.index.keys.remove(&(queue, key.clone(), it, seq)));
     }
 }

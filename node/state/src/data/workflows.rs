@@ -1,137 +1,201 @@
-//! Moves a parent along as its children change. A workflow is a tree of parent links, whose root runs last.
+//! Keeps the steps of a workflow in their turns, and closes it. `model/task/step.rs` describes the model.
 //!
-//! ```text
-//! pending ──children finished──▶ available
-//!   │  ▲
-//!   │  └──a failed child is retried──┐
-//!   └──a child did not complete──▶ stopped: cancelled, which its own parent counts as a failure
-//! ```
-//!
-//! Only a task with `needs_success` stops for a child. Any pending branch stops if the first branch is deleted.
+//! A change only notes the steps that it may concern. `advance_workflows` then gives each its turn, children first, so
+//! a command never moves a workflow on and back again.
 
-use std::collections::BTreeSet;
-use std::iter;
+use std::mem::discriminant;
 
+use super::allowance::{Demand, Tier};
 use super::state::State;
-use crate::index::{Child, Liveness};
+use crate::index::{ChildStep, DeadLetter};
 use crate::model::{
-    Counted, Feature, LimitKind, Phase, Rejection, Seq, TaskRow, TaskState, failure,
+    Cancel, Ending, Feature, Link, Phase, Progress, Seq, Stage, Step, StepOptions, TaskRow,
+    WallTime, When, turn,
 };
-use limits::{CLEANUP_CHAIN_STEPS_MAX, WORKFLOW_STEPS_MAX};
 
-impl TaskRow {
-    pub(crate) fn is_stopped(&self) -> bool {
-        let error = self.history().error.as_deref();
-        self.state() == TaskState::Cancelled
-            && error.is_some_and(|it| it.starts_with(failure::STOPPED))
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Status {
+    Running,
+    /// At rest, with a dead letter that can be retried.
+    Stuck,
+    Ended(Ending),
 }
 
 impl State {
-    pub(crate) fn needs_success(&self, seq: Seq) -> bool {
-        self.details(seq)
-            .is_some_and(|row| row.details.needs_success)
-    }
-
-    /// The tasks of one class that this one directly waits for.
-    pub(super) fn children_of(&self, seq: Seq, class: Child) -> impl Iterator<Item = &TaskRow> {
-        let owner = self.owner_of_children(seq);
-        let children = self.index.children.of_class(owner, class);
-        children.filter_map(|seq| self.tables.tasks.get(seq).map(|row| &**row))
-    }
-
-    /// Whether an action must not run the task, because that would skip a step that it needs.
-    pub(crate) fn is_held_by_children(&self, row: &TaskRow) -> bool {
-        let is_pending = row.state() == TaskState::Pending;
-        match self.needs_success(row.seq) {
-            true => is_pending || self.child_counts(row.seq).failed > 0,
-            false => {
-                is_pending
-                    && self.is_cleanup(row.seq)
-                    && self.feature_level().has(Feature::WorkflowActions)
-            }
+    /// Makes a step of a task that was just created, and of its parent.
+    pub(crate) fn add_step(
+        &mut self,
+        seq: Seq,
+        parent: Option<Seq>,
+        waits_with: Option<Seq>,
+        options: &StepOptions,
+    ) {
+        let parent = parent
+            .and_then(|parent| self.row(parent))
+            .map(|row| (row.join(), row.step().map(|it| it.workflow)));
+        if let Some((parent, None)) = parent {
+            self.set_step(parent, Step::last(parent));
+        }
+        let workflow = parent.map_or(seq, |(parent, workflow)| workflow.unwrap_or(parent));
+        let parent = parent.map(|(parent, _)| parent);
+        let is_cancelled =
+            parent.is_some_and(|it| self.index.workflows.counts(it).cancelled_readers > 0);
+        let step = Step {
+            parent,
+            waits_with: waits_with
+                .filter(|named| Some(*named) != parent && self.can_share_join(*named, workflow)),
+            when: options.when,
+            is_held: options.is_held,
+            cancel: if is_cancelled {
+                Cancel::Requested
+            } else {
+                Cancel::No
+            },
+            ..Step::last(workflow)
+        };
+        self.set_step(seq, step);
+        if let Some(parent) = parent.filter(|it| self.index.workflows.counts(*it).unended == 1) {
+            self.due_steps.extend(self.index.workflows.readers(parent));
         }
     }
 
-    /// The recorded last step of the task's workflow, unless that has been deleted.
-    fn recorded_last_step(&self, seq: Seq) -> Option<Seq> {
-        let last = self.workflow_of(seq);
-        last.filter(|last| self.tables.tasks.get(*last).is_some())
+    fn set_step(&mut self, seq: Seq, step: Step) {
+        self.amend_extras(seq, |extras| extras.link = Some(Box::new(Link::Step(step))));
+        self.due_steps.insert(seq);
     }
 
-    pub(crate) fn is_last_step(&self, seq: Seq) -> bool {
-        self.parent(seq).is_none() && self.recorded_last_step(seq).is_none_or(|last| last == seq)
+    /// The server has checked this. Apply does too, because a cycle would never end.
+    fn can_share_join(&self, owner: Seq, workflow: Seq) -> bool {
+        let is_new_branch = |row: &TaskRow| {
+            row.revision == self.revision()
+                && row
+                    .step()
+                    .is_some_and(|it| it.workflow == workflow && it.waits_with.is_none())
+        };
+        self.row(owner).is_some_and(is_new_branch) && !self.has_children(owner)
     }
 
-    pub(crate) fn last_step(&self, seq: Seq) -> Seq {
-        let parent = |seq: &Seq| self.parent(*seq);
-        let linked = || iter::successors(Some(seq), parent).last().unwrap_or(seq);
-        self.recorded_last_step(seq).unwrap_or_else(linked)
+    pub(crate) fn has_children(&self, owner: Seq) -> bool {
+        self.index
+            .workflows
+            .children
+            .after(owner, Seq::MIN)
+            .next()
+            .is_some()
     }
 
-    /// Whether another step of the task's workflow is unfinished, or is a dead letter that a redrive would run.
-    pub(crate) fn workflow_continues(&self, seq: Seq) -> bool {
-        match self.workflow_of(seq) {
-            Some(_) => self.has_other_step(seq, &Liveness::LIVE),
-            None => self.is_step(seq) && self.child_counts(seq).children > 0,
-        }
-    }
-
-    /// All steps of a task's workflow in creation order, so each comes before its children.
-    pub(crate) fn workflow(&self, seq: Seq) -> Result<Vec<Seq>, Rejection> {
-        let mut steps = self.steps_up_to(self.last_step(seq));
-        if steps.len() > WORKFLOW_STEPS_MAX {
-            let (limit, max) = (LimitKind::WorkflowSteps, WORKFLOW_STEPS_MAX as u64);
-            return Err(Rejection::AtLimit { limit, max });
-        }
-        steps.sort_unstable();
-        Ok(steps)
-    }
-
-    /// A last step and those before it. The list is incomplete if it is longer than `WORKFLOW_STEPS_MAX`.
-    pub(crate) fn steps_up_to(&self, last: Seq) -> Vec<Seq> {
-        if self.workflow_of(last) == Some(last) {
-            let steps = self.index.workflow_steps.after(last, Seq::MIN);
-            return steps.take(WORKFLOW_STEPS_MAX + 1).collect();
-        }
-        let (mut steps, mut next) = (vec![last], 0);
-        while let Some(&parent) = steps
-            .get(next)
-            .filter(|_| steps.len() <= WORKFLOW_STEPS_MAX)
-        {
-            let children = self.index.children.after(parent, Seq::MIN);
-            steps.extend(children.take(WORKFLOW_STEPS_MAX));
-            next += 1;
-        }
-        steps
-    }
-
-    /// Each step that stops or resumes calls this again for its parent. Those calls are queued, because a long chain
-    /// would overflow the stack.
-    pub(super) fn follow_children(&mut self, parent: Seq) {
-        self.cascade.push_back(parent);
-        if self.cascade.len() > 1 {
+    /// Notes the steps that a change of this task concerns.
+    pub(super) fn follow_step(&mut self, seq: Seq, before: Progress) {
+        let Some((now, parent)) = self
+            .row(seq)
+            .and_then(|row| Some((row.progress(), row.step()?.parent)))
+        else {
+            return;
+        };
+        if discriminant(&now) == discriminant(&before) {
             return;
         }
-        while let Some(&seq) = self.cascade.front() {
-            match self.child_counts(seq).overall() {
-                _ if self.passed_on(seq) != Counted::No => self.pass_children_on(seq),
-                Counted::Failed if self.needs_success(seq) => self.stop(seq),
-                Counted::Unfinished => self.resume(seq),
-                Counted::Failed | Counted::No => {
-                    self.resume(seq);
-                    self.release_parent(seq);
-                }
-            }
-            self.cascade.pop_front();
+        let Some(parent) = parent else {
+            self.due_steps.insert(seq);
+            return;
+        };
+        let counts = self.index.workflows.counts(parent);
+        let moves_join = match (before, now) {
+            (_, Progress::Unended) => counts.unended == 1,
+            (Progress::Unended, _) => counts.unended == 0,
+            _ => counts.unended == 0 && counts.failed == 0,
+        };
+        if moves_join {
+            self.due_steps.extend(self.index.workflows.readers(parent));
         }
     }
 
-    /// Prevents another attempt of a step that lost a result while it was running.
-    pub(crate) fn stop_if_result_is_missing(&mut self, seq: Seq) {
-        if self.needs_success(seq) {
-            self.follow_children(seq);
+    /// Runs after each command and each timer.
+    #[inline]
+    pub(crate) fn advance_workflows(&mut self) {
+        while let Some(seq) = self.due_steps.pop_last() {
+            self.take_turn(seq);
         }
+    }
+
+    pub(crate) fn take_turn(&mut self, seq: Seq) {
+        let Some((row, step)) = self.row(seq).and_then(|row| Some((row, row.step()?))) else {
+            return;
+        };
+        let is_last = step.parent.is_none() && step.stage == Stage::Open;
+        if is_last && !self.has_children(seq) {
+            // It has the options of a step, but nothing to wait for.
+            self.amend_extras(seq, |extras| extras.link = None);
+        } else if let Some(phase) = turn(row, self.progress_of_children(row), self.now()) {
+            self.steps_moved += 1;
+            self.update(seq, |row| row.enter(phase));
+        } else if is_last && self.closes_at_once(row) {
+            match self.may_move_steps() {
+                true => self.close_workflow(seq),
+                false => self.set_stage(seq, Stage::Closing),
+            }
+        }
+    }
+
+    pub(crate) fn progress_of_children(&self, row: &TaskRow) -> Progress {
+        let (owner, workflows) = (row.join(), &self.index.workflows);
+        let counts = workflows.counts(owner);
+        if counts.unended > 0 {
+            return Progress::Unended;
+        }
+        let classes = [ChildStep::Failed, ChildStep::FailedForGood]
+            .into_iter()
+            .filter(|_| counts.failed > 0);
+        let failed = classes
+            .flat_map(|class| workflows.children.of_class(owner, class))
+            .next();
+        failed
+            .and_then(|seq| self.row(seq))
+            .map_or(Progress::Succeeded, TaskRow::progress)
+    }
+
+    /// Makes all that has failed before a step final. The step has just been claimed.
+    pub(crate) fn make_earlier_steps_final(&mut self, seq: Seq) {
+        let Some((row, step)) = self.row(seq).and_then(|row| Some((row, row.step()?))) else {
+            return;
+        };
+        let (Progress::Failed(failed), mut joins) =
+            (self.progress_of_children(row), vec![row.join()])
+        else {
+            return;
+        };
+        if step.when == When::Cleanup {
+            self.amend(seq, |row| {
+                row.step_mut().map(|step| step.passes_on = Some(failed))
+            });
+        }
+        while let Some(owner) = joins.pop() {
+            for child in Vec::from_iter(
+                self.index
+                    .workflows
+                    .children
+                    .of_class(owner, ChildStep::Failed),
+            ) {
+                self.set_stage(child, Stage::Final);
+                joins.extend(self.row(child).map(TaskRow::join));
+            }
+        }
+    }
+
+    /// Ends the void attempt of a step that is stopping.
+    pub(crate) fn let_go(&mut self, seq: Seq) {
+        let revision = self.revision();
+        self.update(seq, |row| {
+            let history = row.history_mut();
+            history.end_lease(revision);
+            history.phase = Phase::Pending;
+        });
+        self.take_turn(seq);
+    }
+
+    fn set_stage(&mut self, seq: Seq, stage: Stage) {
+        self.steps_moved += 1;
+        self.amend(seq, |row| row.step_mut().map(|step| step.stage = stage));
     }
 
     /// Whether the entry may begin to move another workflow. One that has begun is always finished.
@@ -140,77 +204,103 @@ impl State {
             || !self.feature_level().has(Feature::StepBudget)
     }
 
-    fn resume(&mut self, seq: Seq) {
-        let row = self.tables.tasks.get(seq);
-        if row.is_some_and(|row| row.is_stopped() && row.payload().is_some()) {
-            self.steps_moved += 1;
-            self.update(seq, |row| {
-                let history = row.history_mut();
-                (history.phase, history.error) = (Phase::Pending, None);
-            });
-            self.recount_child(seq);
+    pub(crate) fn workflow_status(&self, step: &Step) -> Status {
+        if let Stage::Closed(ending) = step.stage {
+            return Status::Ended(ending);
         }
-    }
-
-    pub(super) fn stop(&mut self, seq: Seq) {
-        use TaskState::*;
-        match self.tables.tasks.get(seq).map(|row| row.state()) {
-            Some(Pending) => {}
-            Some(Scheduled | Available | Retryable)
-                if self.feature_level().has(Feature::NeededResults) => {}
-            _ => return,
-        }
-        self.steps_moved += 1;
-        let (error, finished_ms) = (self.reason_to_stop(seq), self.now().wall_time_ms);
-        let error_before = self.update(seq, |row| {
-            let history = row.history_mut();
-            history.phase = Phase::Cancelled {
-                finished_ms,
-                has_payload: true,
-            };
-            history.error.replace(error)
-        });
-        self.record_outcome(seq, error_before.flatten(), None);
-    }
-
-    fn release_parent(&mut self, seq: Seq) {
-        let (row, now) = (self.tables.tasks.get(seq), self.now());
-        if row.is_some_and(|row| row.state() == TaskState::Pending) {
-            self.update(seq, |row| {
-                row.enter(match row.not_before_ms > now.wall_time_ms {
-                    true => Phase::Scheduled,
-                    false => now.available(),
-                });
-            });
-        }
-    }
-
-    /// Names the step that failed first in the chain, which is the one to retry.
-    fn reason_to_stop(&self, seq: Seq) -> Box<str> {
-        let first = |seq| self.children_of(seq, Child::Open).next();
-        let steps_max = match self.feature_level().has(Feature::ShortStopReasons) {
-            true => 1 + CLEANUP_CHAIN_STEPS_MAX,
-            false => usize::MAX,
-        };
-        let mut earlier = iter::successors(first(seq), |row| first(row.seq)).take(steps_max);
-        match earlier.find(|row| row.state() != TaskState::Completed) {
-            Some(child) if child.is_stopped() => child.history().error.clone().unwrap_or_default(),
-            Some(child) => format!("{}{}", failure::STOPPED, child.id).into(),
-            None => failure::STOPPED.into(),
-        }
-    }
-
-    /// The dead letters that have stopped a step. Skips the children of the parents in `seen`, and adds to those.
-    pub(crate) fn dead_letters_before(&self, seq: Seq, seen: &mut BTreeSet<Seq>) -> Vec<Seq> {
-        let (mut found, mut next) = (Vec::new(), vec![seq]);
-        while let Some(step) = next.pop() {
-            if seen.insert(self.owner_of_children(step)) {
-                for child in self.children_of(step, Child::Open) {
-                    found.extend((child.state() == TaskState::Discarded).then_some(child.seq));
-                    next.push(child.seq);
-                }
+        match self.row(step.workflow) {
+            Some(last) if last.finished_ms().is_none() => Status::Running,
+            _ if self
+                .index
+                .workflows
+                .steps
+                .has(step.workflow, DeadLetter::Retriable) =>
+            {
+                Status::Stuck
             }
+            _ => Status::Ended(self.ending(step.workflow)),
         }
-        found
+    }
+
+    /// Whether the task is a step of a running or stuck workflow.
+    pub fn is_live_step(&self, row: &TaskRow) -> bool {
+        row.step()
+            .is_some_and(|step| !matches!(self.workflow_status(step), Status::Ended(_)))
+    }
+
+    fn ending(&self, workflow: Seq) -> Ending {
+        let has = |class| self.index.workflows.steps.has(workflow, class);
+        if has(DeadLetter::FinalCleanup) {
+            Ending::Failed
+        } else if self.row(workflow).map(TaskRow::progress) == Some(Progress::Succeeded) {
+            Ending::Completed
+        } else if has(DeadLetter::Retriable) || has(DeadLetter::Final) {
+            Ending::Failed
+        } else {
+            Ending::Cancelled
+        }
+    }
+
+    /// A last step's result is accepted without space, so a full namespace cannot keep it. All steps are final anyway.
+    fn closes_at_once(&self, last: &TaskRow) -> bool {
+        let is_full = || {
+            let names = self.queue_names(last.queue);
+            names.is_some_and(|(it, _)| {
+                self.check_space(&it, Demand::of_change(0, 1), Tier::Worker)
+                    .is_err()
+            })
+        };
+        matches!(last.history().phase, Phase::Completed(_))
+            && (self.ending(last.seq) == Ending::Completed || is_full())
+    }
+
+    /// In the order of their creation.
+    pub(crate) fn steps_of(&self, workflow: Seq) -> Vec<Seq> {
+        self.index
+            .workflows
+            .steps
+            .after(workflow, Seq::MIN)
+            .collect()
+    }
+
+    /// Makes all steps final, and subject to retention. The workflow must be at rest.
+    pub(crate) fn close_workflow(&mut self, workflow: Seq) {
+        let closed = Stage::Closed(self.ending(workflow));
+        for seq in self.steps_of(workflow) {
+            self.set_stage(seq, closed);
+        }
+    }
+
+    pub(crate) fn close_due_workflows(&mut self) {
+        while self.may_move_steps()
+            && let Some((at, workflow)) = self.next_closing()
+            && at <= self.now().wall_time_ms
+        {
+            self.close_workflow(workflow);
+        }
+    }
+
+    pub(crate) fn next_closing(&self) -> Option<(WallTime, Seq)> {
+        let workflows = &self.index.workflows;
+        let at_rest = workflows.at_rest.first();
+        let at_rest =
+            at_rest.map(|(since, seq)| (since.after(self.limits.discarded_age_ms_max), *seq));
+        workflows
+            .closing
+            .after(0)
+            .next()
+            .map(|seq| (WallTime(0), seq))
+            .or(at_rest)
+    }
+
+    /// Deletes a task and, if it is a step, all other steps.
+    pub(crate) fn delete_with_workflow(&mut self, seq: Seq) {
+        match self.row(seq).and_then(TaskRow::step) {
+            Some(step) => self
+                .steps_of(step.workflow)
+                .into_iter()
+                .for_each(|it| self.delete(it)),
+            None => self.delete(seq),
+        }
     }
 }

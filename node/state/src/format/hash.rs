@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::encode::encode_into;
+use super::extras::Extra;
 use super::row::Row;
 use super::{read_all, visit};
 use crate::model::{Feature, Level, Meta, RecordRow, TaskRow};
@@ -70,10 +71,14 @@ pub(crate) fn row_hash(row: &Row<'_>, scratch: &mut Vec<u8>) -> u128 {
 }
 
 impl TaskRow {
-    /// Recomputes, stores and returns the row's hash.
-    pub(crate) fn rehash(&mut self, scratch: &mut Vec<u8>) -> u128 {
-        let hash = row_hash(&Row::Task(Cow::Borrowed(self)), scratch);
+    /// Recomputes and stores the hash of the row and its extras.
+    pub(super) fn rehash(&mut self, scratch: &mut Vec<u8>) {
+        let mut hash = row_hash(&Row::Task(Cow::Borrowed(self)), scratch);
+        if self.extras.is_some() {
+            for row in Extra::ALL.iter().filter_map(|kind| kind.of(self)) {
+                hash = hash.wrapping_add(row_hash(&row, scratch));
+            }
+        }
         self.hash = hash.to_le_bytes();
-        hash
     }
 }

@@ -2,8 +2,10 @@
 //! they never change for a released feature level.
 
 mod encode;
+mod extras;
 mod hash;
 mod meta;
+mod phase;
 mod record;
 mod record_order;
 mod record_tables;

@@ -1,5 +1,5 @@
 //! A row of any table, so that hashing, snapshots and backups can handle all rows alike. A new kind of row needs a
-//! variant here, a map in `Tables` and a check in `Loader`.
+//! variant here, a map in `Tables` and a check in `Loader`. One that belongs to a task needs only `extras.rs`.
 
 use std::borrow::Cow;
 use std::io;
@@ -8,10 +8,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AccessRow, AttemptStart, CapacityRow, DetailsRow, ErrorsRow, GroupRow, GroupWindowRow,
-    LinksRow, Name, NamespaceId, Ownership, ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow,
-    ScheduleRow, SealRow, SettingsRow, StepRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow,
-    WorkflowRow, WriteRow, payload_hash,
+    AccessRow, AttemptError, AttemptStart, CapacityRow, ChildCounts, DetailsRow, GroupRow,
+    GroupWindowRow, LegacyStep, Name, NamespaceId, Ownership, PayloadFacts, QueueRow, Quotas,
+    RecordRow, ScheduleRow, SealRow, Seq, SettingsRow, Step, TakeoverRow, TaskRow, TurnRow,
+    WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -21,7 +21,7 @@ pub enum Row<'a> {
     Queue(Cow<'a, QueueRow>),
     Task(Cow<'a, TaskRow>),
     /// From feature level 2 on.
-    Key(Cow<'a, UniqueKeyRow>),
+    Key(Seq, Cow<'a, str>),
     /// A record or a tombstone.
     Record(Cow<'a, RecordRow>),
     /// A namespace, and the revision up to which its tombstones were dropped.
@@ -30,14 +30,20 @@ pub enum Row<'a> {
     Write(Cow<'a, WriteRow>),
     // From feature level 3 on:
     Settings(Cow<'a, SettingsRow>),
-    Links(Cow<'a, LinksRow>),
+    /// A task's group, and the parent of its `LegacyLink`.
+    Links {
+        seq: Seq,
+        group: Option<Arc<str>>,
+        parent: Option<Seq>,
+        has_counted: bool,
+    },
     Turn(Cow<'a, TurnRow>),
-    Parent(Cow<'a, ParentRow>),
+    LegacyChildren(Seq, ChildCounts),
     Schedule(Cow<'a, ScheduleRow>),
     /// From feature level 4 on.
-    Errors(Cow<'a, ErrorsRow>),
+    Errors(Seq, Cow<'a, [AttemptError]>),
     /// From feature level 5 on.
-    Details(Cow<'a, DetailsRow>),
+    Details(Seq, Cow<'a, DetailsRow>),
     Access(Cow<'a, AccessRow>),
     // From feature level 6 on:
     Takeover(Cow<'a, TakeoverRow>),
@@ -52,13 +58,15 @@ pub enum Row<'a> {
     // From feature level 8 on:
     GroupWindow(Cow<'a, GroupWindowRow>),
     /// Has the start of each attempt. Loaded in one sequence with `Errors`.
-    StartedErrors(Cow<'a, ErrorsRow>, Vec<Option<Arc<AttemptStart>>>),
+    StartedErrors(Seq, Cow<'a, [AttemptError]>, Vec<Option<Arc<AttemptStart>>>),
     // From feature level 9 on:
-    Step(Cow<'a, StepRow>),
+    LegacyStep(Seq, LegacyStep),
     /// Loaded before `GroupWindow`.
     Group(Cow<'a, GroupRow>),
     /// From feature level 10 on.
-    Workflow(Cow<'a, WorkflowRow>),
+    LegacyWorkflow(Seq, Seq),
+    /// From feature level 11 on.
+    Step(Seq, Step),
 }
 
 impl WriteRow {

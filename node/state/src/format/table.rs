@@ -8,10 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::{InvalidSnapshot, Row, row_hash, visit};
-use crate::model::{
-    DetailsRow, ErrorsRow, GroupRow, GroupWindowRow, LinksRow, Name, NamespaceId, ParentRow,
-    QueueId, ScheduleRow, Seq, StepRow, TurnRow, UniqueKeyRow, WorkflowRow,
-};
+use crate::model::{GroupRow, GroupWindowRow, Name, NamespaceId, QueueId, ScheduleRow, TurnRow};
 
 pub trait Keyed: Clone + Debug {
     type Key: Ord + Clone + Debug;
@@ -53,37 +50,10 @@ macro_rules! keyed {
 
 // Each table's row type, key, and size if a limit applies to it.
 keyed! {
-    Key: UniqueKeyRow, Seq = |row| row.seq;
-    Links: LinksRow, Seq = |row| row.seq;
     Turn: TurnRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     GroupWindow: GroupWindowRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Group: GroupRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
-    Step: StepRow, Seq = |row| row.seq;
-    Workflow: WorkflowRow, Seq = |row| row.seq;
-    Parent: ParentRow, Seq = |row| row.seq;
     Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
-    Details: DetailsRow, Seq = |row| row.seq, row.bytes();
-}
-
-impl Keyed for ErrorsRow {
-    type Key = Seq;
-    const TABLE: &'static str = "Errors";
-
-    fn key(&self) -> Seq {
-        self.seq
-    }
-
-    fn row(&self) -> Row<'_> {
-        let starts = self.errors.iter().map(|error| &error.start);
-        match starts.clone().any(Option::is_some) {
-            true => Row::StartedErrors(Cow::Borrowed(self), starts.cloned().collect()),
-            false => Row::Errors(Cow::Borrowed(self)),
-        }
-    }
-
-    fn bytes(&self) -> u64 {
-        ErrorsRow::bytes(self)
-    }
 }
 
 #[derive(Debug, Clone)]

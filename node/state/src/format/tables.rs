@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::extras::Extra;
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
-    AccessRow, CapacityRow, DetailsRow, ErrorsRow, GroupRow, GroupWindowRow, LinksRow, Meta, Name,
-    NamespaceId, Ownership, ParentRow, PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow,
-    SealRow, Seq, SettingsRow, StepRow, TakeoverRow, TurnRow, UniqueKeyRow, WorkflowRow,
+    AccessRow, CapacityRow, GroupRow, GroupWindowRow, Meta, Name, NamespaceId, Ownership,
+    PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow, SealRow, Seq, SettingsRow, TakeoverRow,
+    TurnRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -19,25 +20,12 @@ pub struct Tables {
     pub namespaces: OrdMap<NamespaceId, Name>,
     pub queues: OrdMap<QueueId, Arc<QueueRow>>,
     pub tasks: TaskTable,
-    /// Unique keys by `seq`.
-    pub keys: Table<UniqueKeyRow>,
     /// Only for queues that have settings.
     pub settings: OrdMap<QueueId, Arc<SettingsRow>>,
-    /// Groups and parents by `seq`.
-    pub links: Table<LinksRow>,
     /// Each group's position in the fair queuing rotation.
     pub turns: Table<TurnRow>,
     pub group_windows: Table<GroupWindowRow>,
     pub groups: Table<GroupRow>,
-    pub steps: Table<StepRow>,
-    pub workflows: Table<WorkflowRow>,
-    pub parents: Table<ParentRow>,
-    /// Error histories by `seq`.
-    pub errors: Table<ErrorsRow>,
-    /// Labels, timeouts and progress by `seq`.
-    pub details: Table<DetailsRow>,
-    /// The sum of the hashes of the rows in `tasks`.
-    pub(crate) tasks_hash: u128,
     pub records: RecordTables,
     pub schedules: Table<ScheduleRow>,
     /// `None` disables authorization.
@@ -61,20 +49,21 @@ impl Tables {
         let tasks = self.tasks.values();
         self.namespace_and_queue_rows()
             .chain(tasks.map(|row| Row::Task(Cow::Borrowed(row))))
-            .chain(self.keys.all())
+            .chain(self.tasks.extras(Extra::Key))
             .chain(self.records.rows())
             .chain(self.settings())
-            .chain(self.links.all())
+            .chain(self.tasks.extras(Extra::Links))
             .chain(self.turns.all())
-            .chain(self.parents.all())
+            .chain(self.tasks.extras(Extra::LegacyChildren))
             .chain(self.schedules.all())
-            .chain(self.errors.all())
-            .chain(self.details.all())
+            .chain(self.tasks.extras(Extra::Errors))
+            .chain(self.tasks.extras(Extra::Details))
             .chain(self.store_rows())
-            .chain(self.steps.all())
+            .chain(self.tasks.extras(Extra::LegacyStep))
             .chain(self.groups.all())
             .chain(self.group_windows.all())
-            .chain(self.workflows.all())
+            .chain(self.tasks.extras(Extra::LegacyWorkflow))
+            .chain(self.tasks.extras(Extra::Step))
     }
 
     /// The few rows that belong to the store as a whole.
@@ -135,19 +124,12 @@ impl Tables {
             .for_each(|row| rows.row(&row));
         let sums = [
             rows.sum(),
-            self.tasks_hash,
+            self.tasks.hash(),
             self.records.hash,
-            self.keys.hash(),
-            self.links.hash(),
             self.turns.hash(),
             self.group_windows.hash(),
             self.groups.hash(),
-            self.steps.hash(),
-            self.workflows.hash(),
-            self.parents.hash(),
             self.schedules.hash(),
-            self.errors.hash(),
-            self.details.hash(),
         ];
         sums.into_iter().fold(0, u128::wrapping_add)
     }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::phase::StoredPhase;
 use crate::model::{
-    AttemptStart, History, InitialPhase, LastSettle, Phase, QueueId, Seq, TaskId, TaskRow,
-    TaskTexts, WallTime,
+    AttemptStart, History, InitialPhase, LastSettle, QueueId, Seq, TaskId, TaskRow, TaskTexts,
+    WallTime,
 };
 
 /// Persisted as postcard: only append fields.
@@ -25,8 +26,8 @@ struct StoredTask<'a> {
     payload_bytes: u32,
     payload_hash: [u8; 16],
     created_ms: WallTime,
-    phase: Cow<'a, Phase>,
-    failures: u32,
+    phase: StoredPhase<'a>,
+    failures: u16,
     lease_expirations: u16,
     token: u64,
     revision: u64,
@@ -61,7 +62,7 @@ impl Serialize for TaskRow {
             payload_bytes: self.payload_bytes,
             payload_hash: self.payload_hash,
             created_ms: self.created_ms,
-            phase: Cow::Borrowed(&history.phase),
+            phase: StoredPhase::of(&history.phase, history.has_payload),
             failures: history.failures,
             lease_expirations: history.lease_expirations,
             token: history.token,
@@ -89,9 +90,11 @@ impl<'de> Deserialize<'de> for TaskRow {
             StoredAttempt::Started(start, settle) => (Some(start.into_owned()), settle, 0),
             StoredAttempt::Excused(start, settle, excused) => (start, settle, excused),
         };
+        let (phase, has_payload) = stored.phase.into_phase();
         let history = History {
             start,
-            phase: stored.phase.into_owned(),
+            phase,
+            has_payload,
             failures: stored.failures,
             lease_expirations: stored.lease_expirations,
             excused_expirations: excused_expirations.min(stored.lease_expirations),
@@ -113,6 +116,7 @@ impl<'de> Deserialize<'de> for TaskRow {
             id: stored.id,
             texts: Arc::new(texts),
             history: None,
+            extras: None,
             lease_ms: stored.lease_ms.try_into().map_err(de::Error::custom)?,
             queue: stored.queue,
             payload_bytes: stored.payload_bytes,

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::visit;
-use crate::model::{Seq, TaskRow};
+use super::extras::Extra;
+use super::{Row, visit};
+use crate::model::{Direction, Seq, TaskRow};
 
 const PAGE_ROWS: usize = 8;
 
@@ -18,6 +19,29 @@ pub struct TaskTable {
     /// Keyed by `seq / PAGE_ROWS`. No page is empty.
     pages: OrdMap<u64, Arc<Page>>,
     len: usize,
+    sums: Sums,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Sums {
+    hash: u128,
+    /// How many rows there are of each kind, so that a snapshot looks only for those that exist.
+    extras: [u64; Extra::ALL.len()],
+}
+
+impl Sums {
+    fn track(&mut self, direction: Direction, row: &TaskRow) {
+        let hash = u128::from_le_bytes(row.hash);
+        self.hash = match direction {
+            Direction::Add => self.hash.wrapping_add(hash),
+            Direction::Remove => self.hash.wrapping_sub(hash),
+        };
+        if row.extras.is_some() {
+            for kind in Extra::ALL.into_iter().filter(|kind| kind.of(row).is_some()) {
+                direction.count(&mut self.extras[kind as usize], 1);
+            }
+        }
+    }
 }
 
 impl TaskTable {
@@ -34,6 +58,15 @@ impl TaskTable {
         self.pages.values().flat_map(|page| page.iter().flatten())
     }
 
+    pub(super) fn hash(&self) -> u128 {
+        self.sums.hash
+    }
+
+    pub(super) fn extras(&self, kind: Extra) -> impl Iterator<Item = Row<'_>> {
+        let rows = self.values().filter_map(move |row| kind.of(row));
+        rows.take(self.sums.extras[kind as usize] as usize)
+    }
+
     pub fn last(&self) -> Option<&Arc<TaskRow>> {
         let (_, page) = self.pages.get_max()?;
         page.iter().flatten().next_back()
@@ -44,13 +77,26 @@ impl TaskTable {
         self.pages.get(&page)?[at].as_ref()
     }
 
-    pub(crate) fn get_mut(&mut self, seq: Seq) -> Option<&mut Arc<TaskRow>> {
+    /// Changes a row, and rehashes it.
+    pub(crate) fn change<T>(
+        &mut self,
+        seq: Seq,
+        scratch: &mut Vec<u8>,
+        change: impl FnOnce(&mut TaskRow) -> T,
+    ) -> Option<T> {
         let (page, at) = page_and_slot(seq);
-        Arc::make_mut(self.pages.get_mut(&page)?)[at].as_mut()
+        let row = Arc::make_mut(Arc::make_mut(self.pages.get_mut(&page)?)[at].as_mut()?);
+        self.sums.track(Direction::Remove, row);
+        let changed = change(row);
+        row.rehash(scratch);
+        self.sums.track(Direction::Add, row);
+        Some(changed)
     }
 
     /// The task's `seq` must be unused.
-    pub(crate) fn insert(&mut self, row: TaskRow) {
+    pub(crate) fn insert(&mut self, mut row: TaskRow, scratch: &mut Vec<u8>) {
+        row.rehash(scratch);
+        self.sums.track(Direction::Add, &row);
         let (page, at) = page_and_slot(row.seq);
         let mut row = Some(Arc::new(row));
         self.len += 1;
@@ -68,6 +114,7 @@ impl TaskTable {
         let page = Arc::make_mut(self.pages.get_mut(&number)?);
         let row = page[at].take()?;
         self.len -= 1;
+        self.sums.track(Direction::Remove, &row);
         if page.iter().all(Option::is_none) {
             self.pages.remove(&number);
         }

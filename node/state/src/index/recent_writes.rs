@@ -80,6 +80,7 @@ fn text_bytes(rejection: &Rejection) -> usize {
         Rejection::Duplicate { id }
         | Rejection::TaskNotFound { id }
         | Rejection::LeaseLost { id }
+        | Rejection::LeaseCancelled { id }
         | Rejection::IdTooOld { id }
         | Rejection::ChangedTwice {
             what: Changed::Task(id),
@@ -106,6 +107,10 @@ fn text_bytes(rejection: &Rejection) -> usize {
         | Rejection::NamespaceNotMoved { .. }
         | Rejection::SettingsConflict(_)
         | Rejection::TaskChanged { .. }
+        | Rejection::StepFinal { .. }
+        | Rejection::CancelledLater { .. }
+        | Rejection::WorkflowLive { .. }
+        | Rejection::QueueHasSteps { .. }
         | Rejection::NotAllowed(_) => 0,
     }
 }

@@ -5,7 +5,7 @@ use std::iter;
 use std::marker::PhantomData;
 
 use crate::format::visit;
-use crate::model::Seq;
+use crate::model::{Direction, Seq};
 
 /// The class is stored below these bits of the owner, so that an entry takes no more than two numbers.
 const CLASS_BITS: u32 = 2;
@@ -17,65 +17,33 @@ pub(crate) trait Class: Copy + 'static {
     fn number(self) -> u64;
 }
 
-/// A child, as its parent sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Child {
-    /// It has not completed, or is a cleanup step that passes on such a child of its own.
-    Open,
-    Done,
+/// Implements `Class` for an enum of at most four variants.
+macro_rules! class {
+    ($last:path, $class:ty) => {
+        impl $crate::index::relation::Class for $class {
+            const LAST: $class = $last;
+
+            fn number(self) -> u64 {
+                self as u64
+            }
+        }
+    };
 }
-
-/// What a step still needs from the children that it shares with another step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
-    Results,
-    /// It is a completed cleanup step, and counts for its parent as they would.
-    Outcome,
-    Nothing,
-}
-
-/// A step, as its workflow sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Liveness {
-    Unfinished,
-    /// It can be redriven.
-    DeadLetter,
-    Ended,
-}
-
-impl Liveness {
-    pub const LIVE: [Liveness; 2] = [Liveness::Unfinished, Liveness::DeadLetter];
-}
-
-impl Class for Liveness {
-    const LAST: Liveness = Liveness::Ended;
-
-    fn number(self) -> u64 {
-        self as u64
-    }
-}
-
-impl Class for Child {
-    const LAST: Child = Child::Done;
-
-    fn number(self) -> u64 {
-        self as u64
-    }
-}
-
-impl Class for Need {
-    const LAST: Need = Need::Nothing;
-
-    fn number(self) -> u64 {
-        self as u64
-    }
-}
+pub(super) use class;
 
 /// Each member is in one class of its owner. The owner may have been deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Relation<C>(BTreeSet<(u64, Seq)>, PhantomData<C>);
 
 impl<C: Class> Relation<C> {
+    pub fn track(&mut self, direction: Direction, owner: Seq, member: Seq, class: C) {
+        direction.entry(&mut self.0, (key(owner, class.number()), member));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Adds a member, or changes its class.
     pub fn set(&mut self, owner: Seq, member: Seq, class: C) {
         let entry = (key(owner, class.number()), member);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Accounts, Child, IdAllocator, KeptPayloads, Liveness, Need, Relation, TaskIdIndex};
+use super::{Accounts, IdAllocator, KeptPayloads, LegacyIndex, TaskIdIndex, WorkflowIndex};
 use crate::format::TaskTable;
 use crate::model::{
-    DelayTime, Direction, EffectiveSettings, LeaseTime, Name, NamespaceId, Part, Phase, QueueId,
-    Seq, TaskId, TaskRow, WallTime, charge,
+    DelayTime, Direction, EffectiveSettings, LeaseTime, Name, NamespaceId, Part, QueueId, Seq,
+    TaskId, TaskRow, WallTime, charge,
 };
 use crate::queue::{QueueIndex, SeqSet};
 
@@ -21,7 +21,7 @@ pub(crate) struct ClaimId {
 }
 
 impl ClaimId {
-    fn new(text: Arc<str>) -> ClaimId {
+    pub(super) fn new(text: Arc<str>) -> ClaimId {
         let hash = xxh3_64(text.as_bytes());
         ClaimId { hash, text }
     }
@@ -57,14 +57,11 @@ pub(crate) struct TaskIndex {
     /// The oldest finished task of each queue, by finish time and by the end of its retention.
     pub finished: BTreeSet<(WallTime, Seq)>,
     pub retained_until: BTreeSet<(WallTime, Seq)>,
-    pub children: Relation<Child>,
-    /// The steps that wait with each step.
-    pub waiters: Relation<Need>,
-    /// The steps of each workflow, by its last step.
-    pub workflow_steps: Relation<Liveness>,
-    /// The parents whose children's results some task may still read.
-    pub awaited: SeqSet,
-    /// Discarded and cancelled tasks that can be retried, by finish time.
+    pub workflows: WorkflowIndex,
+    pub legacy: LegacyIndex,
+    /// The tasks that may be the last step of a workflow.
+    pub listed: SeqSet,
+    /// Discarded and cancelled tasks with a payload, by finish time, unless their workflow keeps them.
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
     pub kept_payloads: KeptPayloads,
     /// The total payload size of both.
@@ -88,6 +85,9 @@ pub(crate) struct TaskIndex {
     /// The total size of stored payloads, and of results and last errors.
     pub payload_bytes: u64,
     pub result_bytes: u64,
+    /// Likewise of error histories and of details.
+    pub errors_bytes: u64,
+    pub details_bytes: u64,
     pub accounts: Accounts,
 }
 
@@ -211,141 +211,6 @@ impl TaskIndex {
         std::iter::successors(first_from(0), move |id| first_from(id.0 + 1))
     }
 
-    /// Indexes a new task, which has no group yet.
-    pub fn add(&mut self, row: &TaskRow) {
-        let queue = &mut self.queues[row.queue];
-        queue.tasks.track(Direction::Add, row.seq);
-        self.ids.insert(queue.namespace, &row.id, row.seq);
-        self.track(Direction::Add, row, None, 0);
-    }
-
-    pub fn remove(&mut self, row: &TaskRow, group: Option<&Arc<str>>, extra_bytes: u64) {
-        self.track(Direction::Remove, row, group, extra_bytes);
-        let queue = &mut self.queues[row.queue];
-        queue.tasks.track(Direction::Remove, row.seq);
-        self.ids.remove(queue.namespace, &row.id, row.seq);
-    }
-
-    /// Adds a row to all indexes, or removes it. To change a row, remove it, change it and add it again.
-    /// `extra_bytes` is the charge of the task's rows in other tables.
-    pub fn track(
-        &mut self,
-        direction: Direction,
-        row: &TaskRow,
-        group: Option<&Arc<str>>,
-        extra_bytes: u64,
-    ) {
-        let seq = row.seq;
-        if let error_bytes @ 1.. = charge::long_error(row) {
-            self.queues[row.queue].long_errors.track(direction, seq);
-            self.charge(direction, row.queue, Part::History, error_bytes);
-        }
-        let bytes = charge::task(row) + extra_bytes;
-        let queue = &mut self.queues[row.queue];
-        let (namespace, mut part) = (queue.namespace, Part::Tasks);
-        direction.count(&mut queue.counts[row.state() as usize], 1);
-        if let Some(group) = group {
-            let startable = queue.groups.startable();
-            queue
-                .groups
-                .track(direction, group, row, queue.settings.group_settings());
-            // A task that leaves a FIFO group unblocks the one behind it.
-            if queue.groups.startable() > startable {
-                self.ready_queues.insert(row.queue);
-            }
-        }
-        direction.count(&mut self.result_bytes, row.result_bytes());
-        let payload_bytes = u64::from(row.payload_bytes);
-        if row.finished_ms().is_none() {
-            direction.count(&mut queue.unfinished_bytes, payload_bytes);
-        }
-        match &row.history().phase {
-            Phase::Available
-            | Phase::AvailableAgain { .. }
-            | Phase::Requeued { .. }
-            | Phase::AvailableOverdue => {
-                if group.is_none() {
-                    queue.available.track(direction, row);
-                }
-                if direction == Direction::Add {
-                    self.ready_queues.insert(row.queue);
-                }
-            }
-            Phase::Running(running)
-            | Phase::RunningFor(running, _)
-            | Phase::RunningWithoutPayload(running, _) => {
-                if direction == Direction::Remove && queue.settings.limits_concurrency() {
-                    self.ready_queues.insert(row.queue);
-                }
-                direction.entry(&mut self.leases, (running.deadline_ms, seq));
-                let claim_id = ClaimId::new(running.holder.claim_id.clone());
-                let claim = (queue.namespace, claim_id, running.position, seq);
-                direction.entry(&mut self.claims, claim);
-                if row.is_suspect() {
-                    let worker = running.holder.worker.clone();
-                    direction.entry(&mut self.suspects, (namespace, worker, seq));
-                }
-                self.accounts.charge(
-                    direction,
-                    Some(namespace),
-                    Part::Leases,
-                    charge::LEASE_BYTES,
-                );
-            }
-            Phase::Scheduled => direction.entry(&mut self.due, (row.not_before_ms, seq)),
-            Phase::Retryable { due_ms } => direction.entry(&mut self.due, (*due_ms, seq)),
-            Phase::Backoff { until_ms } | Phase::Isolated { until_ms } => {
-                direction.entry(&mut self.delays, (*until_ms, seq))
-            }
-            Phase::Pending => {}
-            Phase::DiscardedWithPayload { finished_ms }
-            | Phase::Cancelled {
-                finished_ms,
-                has_payload: true,
-            } => {
-                direction.entry(&mut self.ended_with_payload, (*finished_ms, seq));
-                direction.count(&mut self.ended_payload_bytes, payload_bytes);
-                part = Part::DeadLetters;
-            }
-            Phase::Completed(_)
-            | Phase::CompletedWithPayload(_)
-            | Phase::Discarded { .. }
-            | Phase::Cancelled { .. }
-            | Phase::Replaced { .. } => {
-                if row.payload().is_some() {
-                    self.kept_payloads.track(direction, row);
-                    direction.count(&mut self.ended_payload_bytes, payload_bytes);
-                    direction.count(&mut queue.payload_bytes, payload_bytes);
-                    direction.count(&mut self.payload_bytes, payload_bytes);
-                }
-                let is_history = self.set_retention(direction, row);
-                let part = if is_history {
-                    Part::History
-                } else {
-                    Part::Results
-                };
-                return self.charge(direction, row.queue, part, bytes);
-            }
-        }
-        let payload_bytes = row.payload().map_or(0, |_| payload_bytes);
-        direction.count(&mut queue.payload_bytes, payload_bytes);
-        direction.count(&mut self.payload_bytes, payload_bytes);
-        self.accounts
-            .charge(direction, Some(namespace), part, bytes);
-        self.accounts
-            .charge_payload(direction, namespace, part, payload_bytes);
-    }
-
-    /// The part of its namespace's account that a task is charged to.
-    pub fn part_of(&self, row: &TaskRow) -> Part {
-        match row.finished_ms() {
-            None => Part::Tasks,
-            Some(_) if row.may_run() => Part::DeadLetters,
-            Some(at) if self.queues[row.queue].finished.contains(&(at, row.seq)) => Part::History,
-            Some(_) => Part::Results,
-        }
-    }
-
     pub fn charge(&mut self, direction: Direction, id: QueueId, part: Part, bytes: u64) {
         let queue = &mut self.queues[id];
         if part == Part::History {
@@ -361,21 +226,8 @@ impl TaskIndex {
         accounts.count(direction, owner, 1, |account| &mut account.queues);
     }
 
-    /// Makes a completed task subject to retention and eviction, or exempts it.
-    pub fn track_retention(&mut self, direction: Direction, row: &TaskRow, extra_bytes: u64) {
-        if self.set_retention(direction, row) {
-            let (from, to) = match direction {
-                Direction::Add => (Part::Results, Part::History),
-                Direction::Remove => (Part::History, Part::Results),
-            };
-            let bytes = charge::task(row) + extra_bytes;
-            self.charge(Direction::Remove, row.queue, from, bytes);
-            self.charge(Direction::Add, row.queue, to, bytes);
-        }
-    }
-
     /// Returns whether that changed anything.
-    fn set_retention(&mut self, direction: Direction, row: &TaskRow) -> bool {
+    pub(super) fn set_retention(&mut self, direction: Direction, row: &TaskRow) -> bool {
         let queue = &mut self.queues[row.queue];
         let before = queue.finished.first().copied();
         let is_changed = row.finished_ms().is_some_and(|at| match direction {

@@ -2,7 +2,8 @@
 //! Charges decide what apply rejects and evicts, so changing one requires a new feature level.
 
 use super::{
-    Details, GroupRow, GroupWindowRow, Name, RecordRow, ScheduleRow, SettingsRow, TaskId, TaskRow,
+    Details, Extras, GroupRow, GroupWindowRow, Link, Name, RecordRow, ScheduleRow, SettingsRow,
+    TaskId, TaskRow,
 };
 
 /// A completed task with a short error. A waiting one takes a third less, but needs room to complete.
@@ -10,10 +11,11 @@ const TASK_BYTES: u64 = 330;
 /// The part of an error that `TASK_BYTES` covers. The rest is history.
 pub const ERROR_BYTES_KEPT: usize = 32;
 pub const LEASE_BYTES: u64 = 512;
-pub const PARENT_BYTES: u64 = 100;
-pub const STEP_BYTES: u64 = 150;
-/// A step's membership in its workflow.
-pub const WORKFLOW_BYTES: u64 = 150;
+pub const STEP_BYTES: u64 = 360;
+/// The parts of a `LegacyLink`.
+pub const LEGACY_CHILDREN_BYTES: u64 = 100;
+pub const LEGACY_STEP_BYTES: u64 = 150;
+pub const LEGACY_WORKFLOW_BYTES: u64 = 150;
 /// Added to the size of a transaction's outcome, for its namespace and index entry.
 pub const OUTCOME_BYTES: u64 = 32;
 
@@ -26,10 +28,38 @@ pub fn new_task(id: &TaskId, kind: &str, content_type: &str) -> u64 {
     TASK_BYTES + id + text(kind) + text(content_type)
 }
 
-/// Includes the result, but not the error.
+/// Includes the result and the extras, but no errors.
 pub fn task(row: &TaskRow) -> u64 {
     let result = row.result_bytes() - row.history().error.as_deref().map_or(0, text);
-    new_task(&row.id, &row.texts.kind, &row.texts.content_type) + result
+    let own = new_task(&row.id, &row.texts.kind, &row.texts.content_type);
+    own + result + row.extras.as_deref().map_or(0, extras)
+}
+
+fn extras(extras: &Extras) -> u64 {
+    let Extras {
+        unique_key: key,
+        group,
+        errors: _,
+        details: row,
+        link,
+    } = extras;
+    let (link_bytes, has_legacy_parent) = match link.as_deref() {
+        None => (0, false),
+        Some(Link::Step(_)) => (STEP_BYTES, false),
+        Some(Link::Legacy(link)) => {
+            let bytes = link.children.map_or(0, |_| LEGACY_CHILDREN_BYTES)
+                + link.step.map_or(0, |_| LEGACY_STEP_BYTES)
+                + link.workflow.map_or(0, |_| LEGACY_WORKFLOW_BYTES);
+            (bytes, link.parent.is_some())
+        }
+    };
+    let group = group.as_deref().or(has_legacy_parent.then_some(""));
+    key.as_deref().map_or(0, unique_key)
+        + group.map_or(0, links)
+        + row
+            .as_ref()
+            .map_or(0, |row| details(&row.details, &row.progress))
+        + link_bytes
 }
 
 pub fn long_error(row: &TaskRow) -> u64 {
@@ -41,7 +71,7 @@ pub fn unique_key(key: &str) -> u64 {
     220 + text(key)
 }
 
-/// A task's membership in a group, and its link to a parent.
+/// A task's membership in a group, and the parent of its `LegacyLink`.
 pub fn links(group: &str) -> u64 {
     180 + text(group)
 }

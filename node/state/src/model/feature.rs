@@ -128,4 +128,5 @@ features! {
     11 ValueDigests          "A large value is hashed once, apart from its record's lease, and is never a number.";
     11 ReplacedSteps         "A parent keeps waiting while one child replaces another. Before, it moved on and back.";
     11 ShortStopReasons      "A stopped step looks for the cause through a limited number of cleanup steps.";
+    11 WorkflowRules         "New dependencies follow `model::Step`, and are created atomically. Before, `legacy_workflows`.";
 }

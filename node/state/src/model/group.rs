@@ -63,3 +63,26 @@ impl GroupOverride {
         }
     }
 }
+
+/// A group's position in the fair queuing rotation: the revision at which it joined or was last served, and that task's
+/// position in its claim. The lowest goes first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Turn {
+    pub revision: u64,
+    pub position: u32,
+}
+
+impl Turn {
+    pub const LAST: Turn = Turn {
+        revision: u64::MAX,
+        position: u32::MAX,
+    };
+}
+
+/// A group has this row while it has unfinished tasks. Persisted as postcard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TurnRow {
+    pub queue: QueueId,
+    pub group: Arc<str>,
+    pub turn: Turn,
+}

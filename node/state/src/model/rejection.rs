@@ -97,6 +97,24 @@ pub enum Rejection {
     SettingsConflict(SettingsConflict),
     #[error("task {id} has changed since max_revision; read it again")]
     TaskChanged { id: TaskId },
+    #[error(
+        "lease on task {id} lost: the step was cancelled; release it once its handler has returned"
+    )]
+    LeaseCancelled { id: TaskId },
+    #[error(
+        "step {id} is final, because a later step has started or its workflow has closed; create a new workflow"
+    )]
+    StepFinal { id: TaskId },
+    #[error("step {id} was cancelled through a later step; retry that step, or the whole workflow")]
+    CancelledLater { id: TaskId },
+    #[error(
+        "task {id} is a step of a running or stuck workflow; cancel the workflow and wait for it, or pass force"
+    )]
+    WorkflowLive { id: TaskId },
+    #[error(
+        "queue {queue} has {steps} steps of running or stuck workflows; cancel them and wait, or pass force"
+    )]
+    QueueHasSteps { queue: Name, steps: u64 },
 }
 
 impl Rejection {
@@ -109,6 +127,16 @@ impl Rejection {
                 | Rejection::QueueFull { .. }
                 | Rejection::PayloadOverQueueLimit { .. }
                 | Rejection::NoSpace(_)
+        )
+    }
+
+    /// Whether a retry was rejected because no step could run again.
+    pub(crate) fn is_futile_retry(&self) -> bool {
+        matches!(
+            self,
+            Rejection::StepFinal { .. }
+                | Rejection::CancelledLater { .. }
+                | Rejection::PayloadGone { .. }
         )
     }
 
@@ -169,7 +197,7 @@ impl LimitKind {
             LimitKind::MemberNumber => "as the highest number of a member",
             LimitKind::WriteBytes => "bytes for the writes of the last minutes",
             LimitKind::DetailsBytes => "bytes of labels, traces and progress in the store",
-            LimitKind::WorkflowSteps => "steps in a workflow that is read or changed as a whole",
+            LimitKind::WorkflowSteps => "steps in a workflow",
             LimitKind::NamespaceQueues => "queues, which is this namespace's share; delete some",
             LimitKind::NamespaceSchedules => {
                 "schedules, which is this namespace's share; delete some"

@@ -15,7 +15,7 @@ pub enum Part {
     /// Includes cancelled tasks, which can be retried too.
     #[display("dead letters")]
     DeadLetters,
-    #[display("results that a parent awaits")]
+    #[display("results that workflows keep")]
     Results,
     #[display("records")]
     Records,
@@ -52,7 +52,7 @@ impl Part {
         match self {
             Part::Tasks => "add workers or delete tasks",
             Part::DeadLetters => "retry or delete them",
-            Part::Results => "finish or cancel their parents",
+            Part::Results => "finish or delete those workflows",
             Part::Records | Part::Definitions => "delete some",
             Part::Leases | Part::Outcomes | Part::History => "retry later",
             Part::GroupWindows => "wait until they end, shorten the rate limit period",

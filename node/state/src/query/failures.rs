@@ -220,17 +220,7 @@ impl Group {
             let is_same = |it: &&AttemptError| {
                 *it.text == *cut || fingerprint.matches(&failure::message(&it.text))
             };
-            Some(
-                state
-                    .tables
-                    .errors
-                    .get(&row.seq)?
-                    .errors
-                    .iter()
-                    .find(is_same)?
-                    .failed_ms
-                    .0,
-            )
+            Some(row.errors().iter().find(is_same)?.failed_ms.0)
         });
         let example = error_of(tally.last.1);
         let pattern = match &example {

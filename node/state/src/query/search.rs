@@ -74,7 +74,7 @@ impl Criteria {
             (self.error.is_empty() || error.to_ascii_lowercase().contains(&self.error))
                 && self.fingerprint.is_none_or(|it| it.matches(&error))
         };
-        (self.group.is_empty() || state.group(row.seq).is_some_and(|it| **it == self.group))
+        (self.group.is_empty() || row.group().is_some_and(|it| **it == self.group))
             && (self.since_ms == 0 || state.last_event_ms(row) >= self.since_ms)
             && (self.before_ms == 0 || state.last_event_ms(row) < self.before_ms)
             && !row.has_changed_since(self.seen)
@@ -94,7 +94,7 @@ impl Search {
     }
 
     pub(super) fn matches(&self, row: &TaskRow, state: &State) -> bool {
-        self.filter.matches(row, state) && self.criteria.matches(row, state)
+        self.filter.matches(row) && self.criteria.matches(row, state)
     }
 
     /// Returns a task that a step has found, if it still matches.
@@ -178,7 +178,7 @@ pub(super) fn last_error(row: &TaskRow) -> Option<Cow<'_, str>> {
 impl State {
     /// When the task finished, or else last failed, or else was created.
     pub(super) fn last_event_ms(&self, row: &TaskRow) -> u64 {
-        let failed = || Some(self.tables.errors.get(&row.seq)?.errors.last()?.failed_ms);
+        let failed = || Some(row.errors().last()?.failed_ms);
         row.finished_ms()
             .or_else(failed)
             .unwrap_or(row.created_ms)

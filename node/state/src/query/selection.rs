@@ -8,7 +8,6 @@ use std::fmt;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::data::State;
 use crate::model::{Name, TaskRow, TaskState};
 
 /// Lower tags are reserved for states.
@@ -31,9 +30,9 @@ impl Selection {
         }
     }
 
-    pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
+    pub(crate) fn matches(&self, row: &TaskRow) -> bool {
         (self.states.is_empty() || self.states.contains(&row.state()))
-            && state.has_labels(row.seq, &self.labels)
+            && row.has_labels(&self.labels)
     }
 }
 
@@ -64,9 +63,9 @@ impl TaskFilter {
         }
     }
 
-    pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
+    pub(crate) fn matches(&self, row: &TaskRow) -> bool {
         let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
-        self.selection.matches(row, state)
+        self.selection.matches(row)
             && (self.kind.is_empty() || *self.kind == *row.texts.kind)
             && finished_ms >= self.finished_from_ms
             && (self.finished_before_ms == 0 || finished_ms < self.finished_before_ms)

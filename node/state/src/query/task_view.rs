@@ -1,10 +1,13 @@
 //! Converts task rows into the messages that callers see.
 
 use bytes::Bytes;
-use taskstore_proto::v1::{self, Wait};
+use taskstore_proto::v1::{self, Cause, Wait};
 
 use crate::data::State;
-use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
+use crate::model::{
+    CancelCause, Carried, Delay, Link, Phase, Progress, Seq, Stage, Step, TaskRow, TaskState,
+    TaskView, WallTime, When, errors_bytes, failure,
+};
 
 impl State {
     /// Returns a task without its payload, which is stored outside the state.
@@ -26,18 +29,29 @@ impl State {
             lease_ms: row.lease_ms.into(),
             max_attempts: row.max_attempts.into(),
             state: v1::TaskState::from(row.state()).into(),
-            attempts: history.failures + u32::from(has_last),
+            attempts: u32::from(history.failures) + u32::from(has_last),
             lease_expirations: history.lease_expirations.into(),
             created_ms: row.created_ms.0,
             finished_ms: row.finished_ms().unwrap_or_default().0,
             lease_token: history.token,
             result: match &history.phase {
-                Phase::Completed(done) | Phase::CompletedWithPayload(done) if with_result => {
-                    Bytes::copy_from_slice(&done.result)
-                }
+                Phase::Completed(done) if with_result => Bytes::copy_from_slice(&done.result),
                 _ => Bytes::new(),
             },
             error: failure::message(history.error.as_deref().unwrap_or_default()).into(),
+            cause: match row.cancel_cause() {
+                Some(CancelCause::User) => Cause::Cancelled,
+                Some(CancelCause::Replaced) => Cause::Replaced,
+                Some(CancelCause::FailedStep(_)) => Cause::FailedStep,
+                None => history
+                    .error
+                    .as_deref()
+                    .map_or(Cause::Unspecified, failure::cause),
+            }
+            .into(),
+            group: row
+                .group()
+                .map_or_else(String::new, |group| group.to_string()),
             payload_bytes: row.payload_bytes.into(),
             revision: row.revision,
             errors: self.errors(row),
@@ -46,7 +60,7 @@ impl State {
         let (waits_for, until_ms) = self.waits_for(row);
         (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
         task.namespace_full = waits_for == Wait::QueueLimit && self.start_capacity(row.queue) > 0;
-        if let Some((running, _)) = history.phase.running() {
+        if let Some(running) = history.phase.running() {
             task.worker = String::from(&*running.holder.worker);
         }
         if let Some(start) = &history.start {
@@ -58,28 +72,19 @@ impl State {
                 task.worker = start.worker.as_str().into();
             }
         }
-        if let Some(links) = self.tables.links.get(&seq) {
-            let parent = links
-                .parent
-                .and_then(|parent| self.tables.tasks.get(parent));
-            task.parent = parent.map_or_else(String::new, |parent| parent.id.to_string());
-            task.group = links.group.as_deref().unwrap_or_default().to_owned();
-        }
-        let counts = self.child_counts(seq);
-        (task.children, task.children_failed) = (counts.children, counts.failed);
-        task.step = self.is_step(seq);
-        if let Some(step) = self.step(seq) {
-            let named = step.waits_with.and_then(|seq| self.tables.tasks.get(seq));
-            task.waits_with = named.map_or_else(String::new, |row| row.id.to_text());
-            task.cleanup = step.is_cleanup;
+        let carried = row
+            .details()
+            .map_or_else(Carried::default, |found| found.view(&mut task));
+        match row.extras().link.as_deref() {
+            None => {}
+            Some(Link::Step(step)) => self.view_step(row, step, &mut task),
+            Some(Link::Legacy(link)) => self.view_legacy_link(row, link, &mut task),
         }
         let unhandled_ms = u64::from(history.unhandled().waited_s) * 1_000;
         let is_claimed = row.state() == TaskState::Running;
         if is_claimed || unhandled_ms > 0 {
             task.unhandled_ms = Some(unhandled_ms);
         }
-        let details = self.details(seq);
-        let carried = details.map_or_else(Carried::default, |found| found.view(&mut task));
         TaskView {
             seq: seq.0,
             task,
@@ -87,21 +92,54 @@ impl State {
         }
     }
 
+    fn view_step(&self, row: &TaskRow, step: &Step, task: &mut v1::Task) {
+        let (counts, has_ended) = (
+            self.index.workflows.counts(row.join()),
+            row.finished_ms().is_some(),
+        );
+        (task.parent, task.waits_with) = (self.id_of(step.parent), self.id_of(step.waits_with));
+        (task.children, task.children_failed) = (counts.unended, counts.failed);
+        (task.step, task.cleanup, task.always) =
+            (true, step.when == When::Cleanup, step.when == When::Always);
+        task.needs_success = step.when == When::Success && self.has_children(row.join());
+        task.cancelling = step.cancel_cause().is_some() && !has_ended;
+        task.step_final = step.stage != Stage::Open && row.state() != TaskState::Completed;
+        if let Some(CancelCause::FailedStep(first)) = row.cancel_cause() {
+            // That step may have completed late, while another child still stops this one.
+            let failed = match (
+                self.row(first).map(TaskRow::progress),
+                self.progress_of_children(row),
+            ) {
+                (Some(Progress::Succeeded), Progress::Failed(other)) => other,
+                _ => first,
+            };
+            task.failed_step = self.id_of(Some(failed));
+            task.error = failure::message(&[failure::STOPPED, &task.failed_step].concat()).into();
+        }
+    }
+
+    /// Empty if there is no such task.
+    pub(crate) fn id_of(&self, seq: Option<Seq>) -> String {
+        seq.and_then(|seq| self.row(seq))
+            .map_or_else(String::new, |row| row.id.to_text())
+    }
+
     /// An upper bound on the task's size in a response. Only a `full` response includes the payload and result.
     pub(crate) fn response_bytes(&self, row: &TaskRow, full: bool) -> u64 {
-        let errors = self.tables.errors.get(&row.seq).map_or(0, |found| {
-            let last = row.history().error.as_ref();
-            found.bytes() + last.map_or(0, |text| text.len() as u64)
+        let errors = row.extras().errors.as_deref().map_or(0, |errors| {
+            errors_bytes(errors)
+                + row
+                    .history()
+                    .error
+                    .as_ref()
+                    .map_or(0, |text| text.len() as u64)
         });
-        let details = self.details(row.seq).map_or(0, |found| found.bytes());
-        row.response_bytes(full) + errors + details
+        row.response_bytes(full) + errors + row.details().map_or(0, |found| found.bytes())
     }
 
     pub(crate) fn errors(&self, row: &TaskRow) -> Vec<v1::TaskError> {
-        let Some(found) = self.tables.errors.get(&row.seq) else {
-            return Vec::new();
-        };
-        let errors = found.errors.iter().map(|error| v1::TaskError {
+        let errors = row.errors().iter().map(|error| v1::TaskError {
+            cause: failure::cause(&error.text).into(),
             failed_ms: error.failed_ms.0,
             message: failure::message(&error.text).into(),
             started_ms: error.start.as_ref().map_or(0, |it| it.started_ms.0),
@@ -115,7 +153,8 @@ impl State {
         // The reason why a step has stopped is not the error of an attempt.
         let own = row.history().error.as_ref().filter(|_| !row.is_stopped());
         if let (Some(last), Some(text)) = (errors.last_mut(), own) {
-            last.message = failure::message(text).into();
+            (last.message, last.cause) =
+                (failure::message(text).into(), failure::cause(text).into());
         }
         errors
     }
@@ -125,28 +164,24 @@ impl State {
         let meta = &self.tables.meta;
         match row.history().phase {
             Phase::Scheduled => (Wait::Time, row.not_before_ms),
-            Phase::Retryable { due_ms } => (Wait::Retry, due_ms),
-            Phase::Backoff { until_ms } => (Wait::Retry, meta.wall_time_at(until_ms)),
-            Phase::Isolated { until_ms } => (Wait::Isolation, meta.wall_time_at(until_ms)),
+            Phase::Retryable(Delay::WallClock(due_ms)) => (Wait::Retry, due_ms),
+            Phase::Retryable(Delay::Backoff(until_ms)) => {
+                (Wait::Retry, meta.wall_time_at(until_ms))
+            }
+            Phase::Retryable(Delay::Isolation(until_ms)) => {
+                (Wait::Isolation, meta.wall_time_at(until_ms))
+            }
             Phase::Pending => (Wait::Children, WallTime::NONE),
-            Phase::Available
-            | Phase::AvailableAgain { .. }
-            | Phase::Requeued { .. }
-            | Phase::AvailableOverdue => self.available_wait_reason(row),
+            Phase::Available(_) => self.available_wait_reason(row),
             Phase::Running(_)
-            | Phase::RunningFor(..)
-            | Phase::RunningWithoutPayload(..)
             | Phase::Completed(_)
-            | Phase::CompletedWithPayload(_)
             | Phase::Discarded { .. }
-            | Phase::DiscardedWithPayload { .. }
-            | Phase::Cancelled { .. }
-            | Phase::Replaced { .. } => (Wait::Unspecified, WallTime::NONE),
+            | Phase::Cancelled { .. } => (Wait::Unspecified, WallTime::NONE),
         }
     }
 
     fn available_wait_reason(&self, row: &TaskRow) -> (Wait, WallTime) {
-        if let Some(reason) = self.limit_reached(row.queue, self.group(row.seq)) {
+        if let Some(reason) = self.limit_reached(row.queue, row.group()) {
             return reason;
         }
         let queue = &self.index.queues[row.queue];

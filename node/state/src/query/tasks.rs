@@ -72,7 +72,7 @@ impl State {
         self.task(namespace, id).is_some_and(|row| {
             let history = row.history();
             let is_held = row.state() == TaskState::Running && history.token == token.0;
-            is_held
+            is_held && !row.is_stopping()
                 || history
                     .last_settle
                     .is_some_and(|last| last.token == token.0)
@@ -83,8 +83,7 @@ impl State {
     pub fn is_paused(&self, namespace: &Name, id: &TaskId) -> bool {
         self.task(namespace, id).is_some_and(|row| {
             let of_group = |group| self.group_row(row.queue, group).pause != Pause::None;
-            self.index.queues[row.queue].settings.paused
-                || self.group(row.seq).is_some_and(of_group)
+            self.index.queues[row.queue].settings.paused || row.group().is_some_and(of_group)
         })
     }
 
@@ -104,7 +103,19 @@ impl State {
         id.map_or(0, |id| self.index.queues[id].unfinished())
     }
 
-    /// How many of the queue's completed tasks a workflow still needs.
+    /// How many of the queue's tasks are steps of running or stuck workflows.
+    pub fn live_steps(&self, namespace: &Name, queue: &Name) -> u64 {
+        let queue = self
+            .queue_id(namespace, queue)
+            .filter(|_| !self.index.workflows.steps.is_empty());
+        let seqs = queue
+            .into_iter()
+            .flat_map(|id| self.index.queues[id].tasks.after(0));
+        seqs.filter(|seq| self.row(*seq).is_some_and(|row| self.is_live_step(row)))
+            .count() as u64
+    }
+
+    /// How many of the queue's completed tasks `legacy_workflows` still need.
     pub fn needed_results(&self, namespace: &Name, queue: &Name) -> u64 {
         let queue = self
             .queue_id(namespace, queue)
@@ -148,8 +159,8 @@ impl State {
         let rows = self.task_rows() + self.record_rows();
         self.index.payload_bytes
             + self.index.result_bytes
-            + self.tables.errors.bytes()
-            + self.tables.details.bytes()
+            + self.index.errors_bytes
+            + self.index.details_bytes
             + self.record_bytes()
             + self.record_index.tombstone_bytes
             + self.record_index.recent_writes.bytes()

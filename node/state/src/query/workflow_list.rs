@@ -19,9 +19,27 @@ pub struct ListWorkflows {
     pub page_size: u32,
     /// Only workflows whose last step was created before this task are listed. `None` once there are no more.
     pub before_seq: Option<u64>,
-    /// Empty matches every status. It is not part of the encoding by position.
+    /// Empty matches every status. This field and the next are not part of the encoding by position.
     #[serde(skip)]
     pub statuses: Vec<v1::WorkflowStatus>,
+    #[serde(skip)]
+    pub step: StepFilter,
+}
+
+/// A workflow matches if one of its steps does.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct StepFilter {
+    pub group: Option<String>,
+    pub labels: Vec<String>,
+}
+
+impl StepFilter {
+    fn matches(&self, row: &TaskRow) -> bool {
+        self.group
+            .as_deref()
+            .is_none_or(|group| row.group().is_some_and(|it| **it == *group))
+            && row.has_labels(&self.labels)
+    }
 }
 
 impl ListWorkflows {
@@ -35,23 +53,20 @@ impl ListWorkflows {
         let (namespace, mut scanned) = (state.index.namespace(&self.namespace), 0);
         let is_last_step = |row: &TaskRow| {
             Some(state.index.queues[row.queue].namespace) == namespace
-                && state.is_last_step(row.seq)
+                && (row.step().is_some() || state.is_last_step(row.seq))
         };
-        let parents = state
-            .tables
-            .parents
-            .range(..Seq(self.before_seq.unwrap_or(0)));
-        for row in parents
-            .rev()
-            .filter_map(|(seq, _)| state.tables.tasks.get(*seq))
-        {
+        let listed = state.index.listed.before(self.before_seq.unwrap_or(0));
+        for row in listed.filter_map(|seq| state.row(seq)) {
             let is_full = page.len() >= self.page_size as usize;
             if is_full || scanned >= STEP_ROWS {
                 return is_full;
             }
             (self.before_seq, scanned) = (Some(row.seq.0), scanned + 1);
             if is_last_step(row) {
-                let steps = state.steps_up_to(row.seq);
+                let steps = match row.step() {
+                    Some(_) => state.steps_of(row.seq),
+                    None => state.steps_up_to(row.seq),
+                };
                 scanned += steps.len();
                 if state.check_steps(by, Permission::Monitor, &steps).is_ok() {
                     page.extend(self.listed(state, row, &steps));
@@ -62,13 +77,15 @@ impl ListWorkflows {
         true
     }
 
-    /// `None` if the workflow is in another state, or has another status.
+    /// `None` if the workflow does not match.
     fn listed(&self, state: &State, last: &TaskRow, steps: &[Seq]) -> Option<v1::ListedWorkflow> {
         let rows = || steps.iter().filter_map(|seq| state.tables.tasks.get(*seq));
         let mut counts = [0; TaskState::COUNT];
         rows().for_each(|row| counts[row.state() as usize] += 1);
         let overall = overall(&counts);
-        if !self.states.is_empty() && !self.states.contains(&overall) {
+        if !self.states.is_empty() && !self.states.contains(&overall)
+            || !rows().any(|row| self.step.matches(row))
+        {
             return None;
         }
         let failed = rows().find(|row| row.state() == TaskState::Discarded);

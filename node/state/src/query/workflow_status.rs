@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::WorkflowStatus;
 
-use crate::data::State;
-use crate::model::{Seq, TaskRow, TaskState, failure};
+use crate::data::{State, Status};
+use crate::model::{Ending, Seq, Stage, TaskRow, TaskState, failure};
 
 const ERROR_BYTES_MAX: usize = 256;
 
@@ -21,23 +21,22 @@ impl State {
     pub(super) fn summary(&self, last: &TaskRow, steps: &[Seq]) -> WorkflowSummary {
         let rows = || steps.iter().filter_map(|seq| self.tables.tasks.get(*seq));
         let is_dead = |row: &TaskRow| row.state() == TaskState::Discarded;
-        let dead_letter = rows().find(|row| is_dead(row) && row.may_run());
-        let failing = dead_letter
+        let is_open = |row: &TaskRow| row.step().is_none_or(|step| step.stage == Stage::Open);
+        let failing = (rows().find(|row| is_dead(row) && row.may_run() && is_open(row)))
             .or_else(|| rows().find(|row| is_dead(row)))
             .or_else(|| rows().find(|row| is_retrying(row)));
-        let is_unfinished = rows().any(|row| row.finished_ms().is_none());
-        // A cleanup step completes whatever became of the others.
-        let has_ended_well = last.state() == TaskState::Completed
-            && !(self.is_cleanup(last.seq) && self.child_counts(last.seq).failed > 0);
-        let is_cancelled = |row: &TaskRow| row.state() == TaskState::Cancelled && !row.is_stopped();
-        let status = match () {
-            () if is_unfinished && failing.is_some() => WorkflowStatus::Failing,
-            () if is_unfinished => WorkflowStatus::Running,
-            () if has_ended_well => WorkflowStatus::Completed,
-            () if dead_letter.is_some() => WorkflowStatus::Stuck,
-            () if rows().any(|row| is_cancelled(row)) => WorkflowStatus::Cancelled,
-            () => WorkflowStatus::Failed,
+        let at_rest = match last.step().map(|step| self.workflow_status(step)) {
+            None => self.legacy_status(last, steps),
+            Some(Status::Running) => None,
+            Some(Status::Stuck) => Some(WorkflowStatus::Stuck),
+            Some(Status::Ended(Ending::Completed)) => Some(WorkflowStatus::Completed),
+            Some(Status::Ended(Ending::Cancelled)) => Some(WorkflowStatus::Cancelled),
+            Some(Status::Ended(Ending::Failed)) => Some(WorkflowStatus::Failed),
         };
+        let status = at_rest.unwrap_or(match failing {
+            Some(_) => WorkflowStatus::Failing,
+            None => WorkflowStatus::Running,
+        });
         let failing = failing.filter(|_| status != WorkflowStatus::Completed);
         WorkflowSummary {
             status,

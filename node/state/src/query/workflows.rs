@@ -20,6 +20,16 @@ pub struct WorkflowQuery {
     pub after_seq: u64,
 }
 
+impl WorkflowQuery {
+    /// How many children one page looks at.
+    fn children_max(&self) -> usize {
+        match self.states.is_empty() {
+            true => self.page_size as usize + 1,
+            false => WORKFLOW_STEPS_MAX,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WorkflowPage {
     pub last_step: TaskId,
@@ -75,14 +85,23 @@ impl State {
         let row = row.ok_or_else(|| Rejection::TaskNotFound {
             id: query.id.clone(),
         })?;
-        let seqs = match query.only_children {
-            true => Vec::from_iter(
-                self.index
+        let (after, index) = (Seq(query.after_seq), &self.index);
+        let seqs = match (row.step(), query.only_children) {
+            (Some(step), false) => self.steps_of(step.workflow),
+            (Some(_), true) => index
+                .workflows
+                .children
+                .after(row.join(), after)
+                .take(query.children_max())
+                .collect(),
+            (None, false) => self.legacy_steps(row.seq)?,
+            (None, true) => {
+                let children = index
+                    .legacy
                     .children
-                    .after(self.owner_of_children(row.seq), Seq(query.after_seq))
-                    .take(WORKFLOW_STEPS_MAX),
-            ),
-            false => self.workflow(row.seq)?,
+                    .after(self.owner_of_children(row.seq), after);
+                children.take(query.children_max()).collect()
+            }
         };
         self.check_steps(by, Permission::to_view(query.with_payload), &seqs)?;
         let rows = || seqs.iter().filter_map(|seq| self.tables.tasks.get(*seq));
@@ -90,7 +109,7 @@ impl State {
         if !query.only_children {
             rows().for_each(|row| counts[row.state() as usize] += 1);
         }
-        let is_cut = query.only_children && seqs.len() == WORKFLOW_STEPS_MAX;
+        let is_cut = query.only_children && seqs.len() == query.children_max();
         let mut steps: TaskPage = TaskPage {
             tasks: Vec::new(),
             next_after_seq: seqs.last().filter(|_| is_cut).map_or(0, |seq| seq.0),
@@ -108,8 +127,10 @@ impl State {
             }
             steps.tasks.push(self.view(row, query.with_payload));
         }
-        let last = self.tables.tasks.get(self.last_step(row.seq));
-        let last = last.map_or(row, |last| last);
+        let last = row
+            .step()
+            .map_or_else(|| self.last_step(row.seq), |step| step.workflow);
+        let last = self.row(last).unwrap_or(row);
         Ok(WorkflowPage {
             last_step: last.id.clone(),
             summary: match query.only_children {

@@ -5,7 +5,7 @@ use std::iter;
 
 use super::seq_set::SeqSet;
 use crate::format::TaskTable;
-use crate::model::{Direction, DispatchOrder, Phase, Seq, TaskRow, WallTime};
+use crate::model::{Availability, Direction, DispatchOrder, Phase, Seq, TaskRow, WallTime};
 
 /// The priority is stored above these bits of `seq`, so that one set holds all priorities. There may be millions of
 /// groups, each with its own set.
@@ -80,8 +80,8 @@ impl AvailableTasks {
 /// If so, the task's `seq` orders it by age.
 pub(crate) fn is_available_since_creation(row: &TaskRow) -> bool {
     match row.history().phase {
-        Phase::AvailableAgain { .. } | Phase::Requeued { .. } => false,
-        Phase::AvailableOverdue => true,
+        Phase::Available(Availability::InPlace(_) | Availability::Requeued(_)) => false,
+        Phase::Available(Availability::Overdue) => true,
         _ => row.not_before_ms == WallTime::NONE,
     }
 }

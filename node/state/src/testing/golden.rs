@@ -14,9 +14,13 @@ impl Golden {
         T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug,
     {
         let bytes = postcard::to_vec(&value).expect("plain values");
+        self.bytes(what, &bytes);
+        assert_eq!(postcard::from_bytes::<T>(&bytes), Ok(value), "{what}");
+    }
+
+    pub fn bytes(&mut self, what: &str, bytes: &[u8]) {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         self.0.push(format!("{what} {hex}"));
-        assert_eq!(postcard::from_bytes::<T>(&bytes), Ok(value), "{what}");
     }
 
     pub fn check(self, expected: &str) {

@@ -13,7 +13,7 @@ use crate::commands::{
 use crate::data::PayloadEffect;
 use crate::model::{
     Backoff, CreateTasks, Creation, Feature, Level, Limits, Links, LogPosition, Name, NewTask,
-    Rejection, Seq, TaskId, TaskOptions, TaskState, Token, UniqueKey,
+    Progress, Rejection, Seq, TaskId, TaskOptions, TaskState, Token, UniqueKey, turn,
 };
 use crate::query::{Search, Selection, TaskFilter, TaskPage, collect};
 
@@ -178,6 +178,9 @@ pub struct World {
 
 pub const START_MS: u64 = 1_700_000_000_000;
 
+/// The last level that creates them.
+pub const LEGACY_WORKFLOWS: Level = Level(Feature::WorkflowRules.level().0 - 1);
+
 // The budgets of a member with 1 GiB of memory and a volume of 10 GiB.
 const MEMORY_BUDGET: u64 = 332 << 20;
 const STORAGE_BUDGET: u64 = 4_992 << 20;
@@ -191,7 +194,16 @@ impl World {
 
     /// Like `new`. The budgets lift those limits that they replace.
     pub fn with(limits: Limits) -> World {
-        let mut world = World::at_level(Level::LATEST, limits);
+        World::served_at(Level::LATEST, limits)
+    }
+
+    /// A store with budgets whose new workflows follow `legacy_workflows`.
+    pub fn with_legacy_workflows(limits: Limits) -> World {
+        World::served_at(LEGACY_WORKFLOWS, limits)
+    }
+
+    fn served_at(level: Level, limits: Limits) -> World {
+        let mut world = World::at_level(level, limits);
         assert_eq!(
             world.one(budgets(MEMORY_BUDGET, STORAGE_BUDGET)),
             Outcome::Done
@@ -282,6 +294,7 @@ impl World {
         };
         match self.one(command) {
             Outcome::Created(results) => results,
+            Outcome::BatchRejected { rejection, .. } => vec![Err(rejection)],
             other => panic!("{other:?}"),
         }
     }
@@ -375,6 +388,44 @@ impl World {
             self.state.payload_bytes(),
             self.payloads.values().map(|p| p.len() as u64).sum::<u64>()
         );
+        assert_steps_in_turn(&self.state);
         assert_equals_reloaded(&self.state)
+    }
+}
+
+/// No change may have been left unfollowed, and no step may have gone from a workflow that is open.
+fn assert_steps_in_turn(state: &State) {
+    for (row, step) in state
+        .tables
+        .tasks
+        .values()
+        .filter_map(|row| Some((row, row.step()?)))
+    {
+        let children = state.progress_of_children(row);
+        assert_eq!(
+            turn(row, children, state.now()),
+            None,
+            "the turn of {}",
+            row.id
+        );
+        assert!(
+            children != Progress::Unended || row.state() == TaskState::Pending,
+            "{} is ahead",
+            row.id
+        );
+        let mut others = [Some(step.workflow), step.parent, step.waits_with]
+            .into_iter()
+            .flatten();
+        let is_kept = |seq| {
+            state
+                .row(seq)
+                .and_then(|it| it.step())
+                .is_some_and(|it| it.is_kept())
+        };
+        assert!(
+            !step.is_kept() || others.all(is_kept),
+            "the workflow of {} is not whole",
+            row.id
+        );
     }
 }

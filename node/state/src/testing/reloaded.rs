@@ -41,7 +41,7 @@ pub fn assert_equals_reloaded(state: &State) -> State {
     let reloaded = reload(state);
     // The hash covers `tables`. The next entry overwrites `steps_moved` and `scratch`, and no command reads the others.
     compare!(State, state, reloaded;
-        equal: schedule_index limits overfull cascade;
+        equal: schedule_index limits overfull due_steps cascade;
         by: index => tasks, record_index => records, new_token => is_unset;
         skipped: tables steps_moved scratch effects newly_finished evictions worker_names);
     for row in state.tables.tasks.values() {
@@ -61,7 +61,7 @@ fn tasks(running: &TaskIndex, reloaded: &TaskIndex) {
     // `ready_queues` only wakes the leader's waiting claims.
     compare!(TaskIndex, running, reloaded;
         equal: namespaces queue_ids namespace_allocator queue_allocator empty due delays expirations leases
-            children waiters workflow_steps awaited finished retained_until ended_with_payload kept_payloads ended_payload_bytes
+            workflows legacy listed errors_bytes details_bytes finished retained_until ended_with_payload kept_payloads ended_payload_bytes
             claims suspects keys rate_limited group_windows group_pauses default_settings payload_bytes result_bytes;
         by: queues => queues, ids => ids, accounts => accounts;
         skipped: ready_queues);

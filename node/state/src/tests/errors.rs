@@ -67,7 +67,7 @@ fn errors_survive_retry_and_completion_until_the_task_is_deleted() {
     assert_eq!(errors(&world, "a"), before);
     assert_eq!(world.get("a").expect("there").error, "");
     world.act("a", Action::Delete).expect("deleted");
-    assert!(world.state.tables().errors.is_empty());
+    assert_eq!(world.state.index.errors_bytes, 0);
     world.check();
 }
 

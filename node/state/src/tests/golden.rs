@@ -7,12 +7,13 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ReserveMembers, Settled, TaskFilter, WithCaller};
+use crate::format::Row;
 use crate::model::{
-    AccessPolicy, AccessRow, AccessRule, AttemptError, Caller, Changed, Completion, CreateEffect,
-    Denial, DetailsRow, Encoded, ErrorsRow, History, InitialPhase, Issuer, Key, LastSettle,
-    LeaseHolder, Level, LimitKind, Links, LinksRow, Meta, ParentRow, Pattern, Permission, Phase,
-    QueueRow, Reservation, RunningLease, Scope, SettingsRow, SettleKind, TaskOptions, TaskRow,
-    TaskState, TaskTexts, Totals, Turn, TurnRow, UniqueKeyRow,
+    AccessPolicy, AccessRow, AccessRule, AttemptError, Availability, Caller, CancelCause, Changed,
+    ChildCounts, Completion, CreateEffect, Delay, Denial, DetailsRow, Encoded, History,
+    InitialPhase, Issuer, Key, LastSettle, LeaseHolder, Level, LimitKind, Links, Meta, Pattern,
+    Permission, Phase, QueueRow, Reservation, RunningLease, Scope, SettingsRow, SettleKind,
+    TaskOptions, TaskRow, TaskState, TaskTexts, Totals, Turn, TurnRow,
 };
 use crate::query::Selection;
 use crate::testing::golden::Golden;
@@ -39,6 +40,17 @@ fn lease() -> Lease {
     lease_of("t1", Token::new(1, 9))
 }
 
+/// The encoding of a row without its tag.
+fn untagged(row: Row<'_>) -> Vec<u8> {
+    postcard::to_vec(&row).expect("plain values").split_off(1)
+}
+
+fn row_without_payload(phase: Phase) -> TaskRow {
+    let mut row = row(phase);
+    row.history_mut().has_payload = false;
+    row
+}
+
 fn row(phase: Phase) -> TaskRow {
     let texts = TaskTexts {
         kind: "mail".into(),
@@ -54,6 +66,7 @@ fn row(phase: Phase) -> TaskRow {
         id: id("t1"),
         texts: texts.into(),
         history: None,
+        extras: None,
         lease_ms: 5,
         queue: QueueId(2),
         payload_bytes: 7,
@@ -63,6 +76,7 @@ fn row(phase: Phase) -> TaskRow {
     };
     row.set_history(History {
         phase,
+        has_payload: true,
         start: None,
         failures: 10,
         lease_expirations: 11,
@@ -201,31 +215,33 @@ fn encodings_match_the_golden_file() {
             worker: "w".into(),
         }),
         position: 3,
+        granted_ms: 0,
+        is_stopping: false,
     };
     let completed = Completion {
         finished_ms: WallTime(1),
         result: b"r".to_vec().into(),
     };
+    let finished_ms = WallTime(1);
     let phases = [
-        ("scheduled", Phase::Scheduled),
-        ("available", Phase::Available),
-        ("running", Phase::Running(running)),
+        ("scheduled", row(Phase::Scheduled)),
+        ("available", row(Phase::Available(Availability::First))),
+        ("running", row(Phase::Running(running))),
         (
             "retryable",
-            Phase::Retryable {
-                due_ms: WallTime(1),
-            },
+            row(Phase::Retryable(Delay::WallClock(WallTime(1)))),
         ),
-        ("completed", Phase::Completed(completed)),
+        (
+            "completed",
+            row_without_payload(Phase::Completed(completed)),
+        ),
         (
             "discarded",
-            Phase::Discarded {
-                finished_ms: WallTime(1),
-            },
+            row_without_payload(Phase::Discarded { finished_ms }),
         ),
     ];
-    for (what, phase) in phases {
-        golden.line(&format!("row/{what}"), row(phase));
+    for (what, row) in phases {
+        golden.line(&format!("row/{what}"), row);
     }
     let totals = Totals {
         created: 1,
@@ -317,15 +333,12 @@ fn level_2(golden: &mut Golden, first: Meta) {
         ],
     );
     golden.line("2/command/create-unique", Command::CreateUnique(create));
-    let key = UniqueKeyRow {
-        seq: Seq(1),
-        key: "k".into(),
-    };
-    golden.line("2/key", key);
+    golden.bytes("2/key", &untagged(Row::Key(Seq(1), "k".into())));
     golden.line(
         "2/row/replaced",
-        row(Phase::Replaced {
+        row_without_payload(Phase::Cancelled {
             finished_ms: WallTime(1),
+            cause: CancelCause::Replaced,
         }),
     );
     let later = Command::Settle(vec![Settle {
@@ -349,26 +362,21 @@ fn level_2(golden: &mut Golden, first: Meta) {
     golden.line("2/outcome/acted", Outcome::Acted(results));
     golden.line(
         "2/row/returned",
-        row(Phase::AvailableAgain {
-            since_ms: WallTime(1),
-        }),
+        row(Phase::Available(Availability::InPlace(WallTime(1)))),
     );
     golden.line(
         "2/row/delayed",
-        row(Phase::Backoff {
-            until_ms: DelayTime(1),
-        }),
+        row(Phase::Retryable(Delay::Backoff(DelayTime(1)))),
     );
     golden.line(
         "2/row/shelved",
-        row(Phase::DiscardedWithPayload {
+        row(Phase::Discarded {
             finished_ms: WallTime(1),
         }),
     );
-    let (finished_ms, has_payload) = (1, true);
     let cancelled = Phase::Cancelled {
-        finished_ms: WallTime(finished_ms),
-        has_payload,
+        finished_ms: WallTime(1),
+        cause: CancelCause::User,
     };
     golden.line("2/row/cancelled", row(cancelled));
     golden.line("2/state", TaskState::Cancelled);
@@ -435,13 +443,13 @@ fn level_3(golden: &mut Golden) {
         ..SettingsRow::default()
     };
     golden.line("3/rules", rules);
-    let links = LinksRow {
+    let links = Row::Links {
         seq: Seq(1),
         group: Some("g".into()),
         parent: Some(Seq(2)),
         has_counted: true,
     };
-    golden.line("3/tie", links);
+    golden.bytes("3/tie", &untagged(links));
     let turn = TurnRow {
         queue: QueueId(1),
         group: "g".into(),
@@ -451,12 +459,11 @@ fn level_3(golden: &mut Golden) {
         },
     };
     golden.line("3/turn", turn);
-    let parent = ParentRow {
-        seq: Seq(1),
-        children: 2,
+    let counts = ChildCounts {
+        unfinished: 2,
         failed: 3,
     };
-    golden.line("3/parent", parent);
+    golden.bytes("3/parent", &untagged(Row::LegacyChildren(Seq(1), counts)));
 }
 
 fn level_4(golden: &mut Golden) {
@@ -465,11 +472,8 @@ fn level_4(golden: &mut Golden) {
         text: text.into(),
         start: None,
     };
-    let errors = ErrorsRow {
-        seq: Seq(1),
-        errors: [error(WallTime(300), "e"), error(WallTime(2), "")].into(),
-    };
-    golden.line("4/errors", errors);
+    let errors = vec![error(WallTime(300), "e"), error(WallTime(2), "")];
+    golden.bytes("4/errors", &untagged(Row::Errors(Seq(1), errors.into())));
 }
 
 fn level_5(golden: &mut Golden) {
@@ -504,17 +508,20 @@ fn level_5(golden: &mut Golden) {
     }
     golden.line(
         "5/row/in-line",
-        row(Phase::Requeued {
-            since_ms: WallTime(300),
-        }),
+        row(Phase::Available(Availability::Requeued(WallTime(300)))),
     );
-    golden.line("5/row/overdue", row(Phase::AvailableOverdue));
+    golden.line(
+        "5/row/overdue",
+        row(Phase::Available(Availability::Overdue)),
+    );
     let running = RunningLease {
         deadline_ms: LeaseTime(300),
         holder: Arc::default(),
         position: 2,
+        granted_ms: 600,
+        is_stopping: false,
     };
-    golden.line("5/row/running-for", row(Phase::RunningFor(running, 600)));
+    golden.line("5/row/running-for", row(Phase::Running(running)));
     let meta = Meta {
         feature_level: Level(5),
         namespace_removed_at: 300,
@@ -544,12 +551,14 @@ fn level_5(golden: &mut Golden) {
     };
     golden.line("5/command/report", Command::Report(extend, "p".into()));
     let row = DetailsRow {
-        seq: Seq(1),
         details: *details.unwrap(),
         progress: "p".into(),
         run_until_ms: LeaseTime(300),
     };
-    golden.line("5/row/details", row);
+    golden.bytes(
+        "5/row/details",
+        &untagged(Row::Details(Seq(1), std::borrow::Cow::Owned(row))),
+    );
     access(golden);
 }
 

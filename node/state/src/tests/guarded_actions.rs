@@ -110,6 +110,7 @@ fn a_resent_retry_succeeds_but_does_not_undo_a_later_cancel() {
 #[test]
 fn the_effect_of_an_action_on_its_other_tasks_is_no_change() {
     let mut world = workflow();
+    world.act("last", Action::Cancel).unwrap();
     let seen = now(&world);
     let results = by_ids(&mut world, &["a", "b", "last"], Action::Delete, seen);
     assert!(results.iter().all(Result::is_ok), "{results:?}");

@@ -152,7 +152,7 @@ fn a_state_is_rewritten_again_and_an_empty_one_too() {
 fn but_for_the_lease(row: &TaskRow) -> TaskRow {
     let mut row = row.clone();
     let mut history = row.history().clone();
-    history.phase = crate::model::Phase::Available;
+    history.phase = crate::model::Phase::Available(crate::model::Availability::First);
     row.set_history(history);
     (row.revision, row.hash) = (0, [0; 16]);
     row

@@ -1,4 +1,4 @@
-//! Fair queuing and dependencies.
+//! Fair queuing, and what a resent create must repeat.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::model::{Links, TaskState};
 
 impl World {
-    fn tied(&mut self, tasks: &[(&str, &str, &str)]) -> Vec<Result<Created, Rejection>> {
+    pub(super) fn tied(&mut self, tasks: &[(&str, &str, &str)]) -> Vec<Result<Created, Rejection>> {
         let tasks = tasks.iter().map(|(text, group, parent)| {
             let links = Links {
                 group: (*group).into(),
@@ -30,14 +30,14 @@ impl World {
         assert!(self.tied(&tasks).iter().all(Result::is_ok));
     }
 
-    fn next(&mut self, claim_id: &str, max_tasks: u32) -> String {
+    pub(super) fn next(&mut self, claim_id: &str, max_tasks: u32) -> String {
         let claimed = self.claim(claim_of(&["q"], claim_id, max_tasks));
         self.check();
         let ids = claimed.into_iter().map(|one| one.task.id.to_string());
         ids.collect::<Vec<_>>().join(" ")
     }
 
-    fn end(&mut self, text: &str, action: SettleAction) {
+    pub(super) fn end(&mut self, text: &str, action: SettleAction) {
         let token = Token(self.message(text).lease_token);
         self.settle(text, token, action).unwrap();
         self.check();
@@ -127,137 +127,6 @@ fn changing_the_group_limit_updates_the_rotation() {
         assert_eq!(found, available, "at most {max_concurrency}");
     }
     assert_eq!(world.next("c2", 9), "b2 a3 a4");
-}
-
-/// Of four children, one is deleted, and one is dead-lettered but completes after a retry.
-pub fn children_failed_after_a_retry(mut world: World) -> u32 {
-    let report = [
-        ("report", "", ""),
-        ("p1", "", "report"),
-        ("p2", "", "report"),
-        ("p3", "", "report"),
-    ];
-    assert!(world.tied(&report).iter().all(Result::is_ok));
-    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
-    assert_eq!(world.next("c1", 9), "p1 p2 p3");
-    // A retry changes nothing.
-    assert!(
-        world
-            .tied(&report)
-            .iter()
-            .flatten()
-            .all(|created| created.existed)
-    );
-    world.end("p1", complete());
-    world.end("p2", discard());
-    world.act("p2", Action::Run).unwrap();
-    assert_eq!(world.next("c2", 1), "p2");
-    world.end("p2", complete());
-    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
-    // A pending parent accepts more children.
-    assert!(world.tied(&[("p4", "", "report")])[0].is_ok());
-    world.act("p4", Action::Delete).unwrap();
-    world.end("p3", complete());
-    assert_eq!(world.state_of("report"), Some(TaskState::Available));
-    let more = world.message("report");
-    assert_eq!(more.children, 0);
-    let late = world.tied(&[("p5", "", "report")]);
-    assert_eq!(late, [Err(Rejection::ParentStarted { id: id("report") })]);
-    assert_eq!(world.next("c3", 9), "report");
-    more.children_failed
-}
-
-#[test]
-fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
-    assert_eq!(children_failed_after_a_retry(World::new()), 1);
-}
-
-#[test]
-fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
-    let mut world = World::new();
-    let all = ["report", "p1", "p2"];
-    world.tied(&[
-        ("report", "", ""),
-        ("p1", "", "report"),
-        ("p2", "", "report"),
-    ]);
-    // All of them were cancelled by mistake.
-    for action in [Action::Cancel, Action::Run] {
-        for text in all {
-            world.act(text, action).unwrap();
-            world.check();
-        }
-    }
-    assert_eq!(world.next("c1", 9), "p1 p2");
-    world.end("p1", discard());
-    world.end("p2", complete());
-    assert_eq!(world.state_of("report"), Some(TaskState::Available));
-    world.act("p1", Action::Run).unwrap();
-    assert_eq!(world.state_of("report"), Some(TaskState::Pending));
-    assert_eq!(world.next("c2", 9), "p1");
-    world.end("p1", discard());
-    let children = |world: &World| {
-        let more = world.message("report");
-        (more.children, more.children_failed)
-    };
-    assert_eq!(children(&world), (0, 1));
-    // The report has started, so it no longer waits.
-    assert_eq!(world.next("c3", 9), "report");
-    world.act("p1", Action::Run).unwrap();
-    assert_eq!(world.state_of("report"), Some(TaskState::Running));
-    assert_eq!(world.next("c4", 9), "p1");
-    assert_eq!(children(&world), (1, 0));
-    world.end("p1", complete());
-    assert_eq!(children(&world), (0, 0));
-}
-
-#[test]
-fn a_chain_runs_in_its_order_and_a_cancelled_parent_stays_so() {
-    let mut world = World::new();
-    world.tied(&[("c", "", ""), ("b", "", "c"), ("a", "", "b")]);
-    for (round, next) in ["a", "b", "c"].into_iter().enumerate() {
-        assert_eq!(world.next(&format!("c{round}"), 9), next);
-        world.end(next, complete());
-    }
-    world.tied(&[("late", "", ""), ("early", "", "late")]);
-    world.act("late", Action::Cancel).unwrap();
-    assert_eq!(world.next("c9", 9), "early");
-    // A retried parent waits again.
-    world.act("late", Action::Run).unwrap();
-    assert_eq!(world.state_of("late"), Some(TaskState::Pending));
-    world.act("late", Action::Cancel).unwrap();
-    world.end("early", complete());
-    assert_eq!(world.state_of("late"), Some(TaskState::Cancelled));
-    let missing = world.tied(&[("x", "", "nobody")]);
-    assert_eq!(missing, [Err(Rejection::TaskNotFound { id: id("nobody") })]);
-}
-
-#[test]
-fn a_parent_that_its_own_child_replaces_stays_cancelled() {
-    let mut world = World::new();
-    let unique = UniqueKey {
-        key: "k".into(),
-        running: false,
-        replace: true,
-    };
-    let of = |parent: &str| Links {
-        parent: Some(id(parent)),
-        ..Links::default()
-    };
-    let create = |tasks| Command::CreateTasks(create_of("q", tasks));
-    let first = vec![
-        with_options(task("parent"), Some(unique.clone())),
-        with_options(task("first"), (None, of("parent"))),
-    ];
-    world.one(create(first));
-    assert_eq!(world.state_of("parent"), Some(TaskState::Pending));
-    world.one(create(vec![with_options(
-        task("second"),
-        (Some(unique), of("parent")),
-    )]));
-    world.check();
-    assert_eq!(world.state_of("parent"), Some(TaskState::Cancelled));
-    assert_eq!(world.next("c1", 9), "first second");
 }
 
 /// Resends creates without their links, and checks whether they are rejected.

@@ -16,6 +16,7 @@ use crate::model::{
 use crate::testing::*;
 
 mod access;
+mod business;
 mod cancels;
 mod capacity;
 mod claims;
@@ -37,7 +38,6 @@ mod members;
 mod model;
 mod namespaces;
 mod old_rules;
-mod promises;
 mod queues;
 mod reads;
 mod recorded;
@@ -54,3 +54,4 @@ mod transitions;
 mod unhandled;
 mod unique_keys;
 mod workflow_status;
+mod workflows;

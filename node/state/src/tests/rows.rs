@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::format::{Row, TaskTable};
 use crate::model::{
-    Completion, Direction, DispatchOrder, History, InitialPhase, Meta, Phase, QueueRow, TaskRow,
-    TaskTexts, Totals,
+    Availability, CancelCause, Completion, Delay, Direction, DispatchOrder, Extras, History,
+    InitialPhase, Meta, Phase, QueueRow, RunningLease, TaskRow, TaskTexts, Totals,
 };
 use crate::queue::{AvailableTasks, SeqSet, intern_texts};
 
@@ -29,6 +29,7 @@ fn row(seq: u64) -> TaskRow {
         id: id(&format!("t{seq}")),
         texts: Arc::new(texts),
         history: None,
+        extras: None,
         lease_ms: 1,
         queue: QueueId(0),
         payload_bytes: 0,
@@ -38,11 +39,12 @@ fn row(seq: u64) -> TaskRow {
     }
 }
 
-/// 64-bit malloc rounds 121 to 136 bytes up to 136, and an `Arc`'s counters take 16.
+/// mimalloc rounds 129 to 160 bytes up to 160, and an `Arc`'s counters take 16.
 #[test]
 fn a_row_fits_its_allocator_size_class() {
-    assert_eq!(size_of::<TaskRow>(), 120);
+    assert_eq!(size_of::<TaskRow>(), 128);
     assert_eq!(size_of::<History>(), 96);
+    assert_eq!(size_of::<Extras>(), 64);
 }
 
 #[test]
@@ -51,35 +53,52 @@ fn a_row_round_trips() {
         finished_ms: WallTime(9),
         result: b"r".to_vec().into(),
     };
+    let (at, until) = (WallTime(7), DelayTime(7));
+    let running = |granted_ms, is_stopping| {
+        Phase::Running(RunningLease {
+            granted_ms,
+            is_stopping,
+            ..RunningLease::new(LeaseTime(7), Arc::default(), 1)
+        })
+    };
+    let cancelled = |cause| Phase::Cancelled {
+        finished_ms: at,
+        cause,
+    };
     let phases = [
         Phase::Scheduled,
-        Phase::Available,
-        Phase::Retryable {
-            due_ms: WallTime(7),
-        },
+        Phase::Available(Availability::First),
+        Phase::Available(Availability::InPlace(at)),
+        Phase::Available(Availability::Requeued(at)),
+        running(0, false),
+        running(5, false),
+        running(5, true),
+        Phase::Retryable(Delay::WallClock(at)),
+        Phase::Retryable(Delay::Backoff(until)),
+        Phase::Retryable(Delay::Isolation(until)),
         Phase::Completed(completed),
-        Phase::AvailableAgain {
-            since_ms: WallTime(7),
-        },
-        Phase::Backoff {
-            until_ms: DelayTime(7),
-        },
-        Phase::DiscardedWithPayload {
-            finished_ms: WallTime(7),
-        },
+        Phase::Discarded { finished_ms: at },
+        cancelled(CancelCause::User),
+        cancelled(CancelCause::Replaced),
+        cancelled(CancelCause::FailedStep(Seq(4))),
+        Phase::Pending,
     ];
     for phase in phases {
-        for token in [0, 5] {
+        for (token, has_payload) in [(0, true), (5, true), (5, false)] {
             let mut before = row(3);
             before.set_history(History {
                 phase: phase.clone(),
                 token,
+                has_payload,
                 ..row(3).history_mut().clone()
             });
             let bytes = postcard::to_vec(&before).expect("plain values");
             let after: TaskRow = postcard::from_bytes(&bytes).expect("a row");
             assert_eq!(after, before);
-            let waits = matches!(phase, Phase::Scheduled | Phase::Available);
+            let waits = matches!(
+                phase,
+                Phase::Scheduled | Phase::Available(Availability::First)
+            );
             assert_eq!(after.history.is_none(), waits && token == 0);
         }
     }
@@ -224,13 +243,10 @@ proptest! {
             match step {
                 0 => copies.push((rows.clone(), plain.clone())),
                 1 => prop_assert_eq!(rows.remove(Seq(seq)).map(|row| row.revision), plain.remove(&seq)),
-                _ => match rows.get_mut(Seq(seq)) {
-                    Some(row) => {
-                        Arc::make_mut(row).revision = revision as u64;
-                        plain.insert(seq, revision as u64);
-                    }
+                _ => match rows.change(Seq(seq), &mut Vec::new(), |row| row.revision = revision as u64) {
+                    Some(()) => _ = plain.insert(seq, revision as u64),
                     None => {
-                        rows.insert(row(seq));
+                        rows.insert(row(seq), &mut Vec::new());
                         plain.insert(seq, 1);
                     }
                 },
@@ -269,7 +285,7 @@ proptest! {
                 }
                 false => available.track(Direction::Remove, &row),
             }
-            rows.insert(row);
+            rows.insert(row, &mut Vec::new());
         }
         orders.sort();
         let found: Vec<DispatchOrder> = available.iter(&rows).map(TaskRow::order).collect();

@@ -10,7 +10,6 @@ fn workflow(last: v1::NewTask) -> World {
     let mut world = World::new();
     let charge = v1::NewTask {
         parent: "last".into(),
-        needs_success: true,
         ..Default::default()
     };
     let steps = vec![creation("last", last), creation("charge", charge)];
@@ -19,10 +18,7 @@ fn workflow(last: v1::NewTask) -> World {
 }
 
 fn order() -> World {
-    workflow(v1::NewTask {
-        needs_success: true,
-        ..Default::default()
-    })
+    workflow(v1::NewTask::default())
 }
 
 fn run_next(world: &mut World, action: SettleAction) {
@@ -54,6 +50,7 @@ fn assert_status(world: &World, status: v1::WorkflowStatus, step: &str, error: &
             namespace: name("ns"),
             states: Vec::new(),
             statuses: vec![wanted],
+            step: Default::default(),
             page_size: 9,
             before_seq: Some(u64::MAX),
         };
@@ -81,22 +78,22 @@ fn an_order_is_failing_then_stuck_and_completes_after_a_redrive() {
 }
 
 #[test]
-fn a_stuck_order_is_cancelled_by_a_cancel_and_failed_by_a_delete() {
-    for (action, status) in [(Action::Cancel, Cancelled), (Action::Delete, Failed)] {
-        let mut world = order();
-        run_next(&mut world, discard());
-        world.act("charge", action).unwrap();
-        assert_status(&world, status, "", "");
-    }
+fn a_stuck_order_is_cancelled_by_a_cancel() {
+    let mut world = order();
+    run_next(&mut world, discard());
+    world.act("charge", Action::Cancel).unwrap();
+    assert_status(&world, Cancelled, "", "");
 }
 
 #[test]
 fn an_always_step_handles_a_failure_and_a_cleanup_step_does_not() {
-    for (cleanup, status, step, error) in
-        [(false, Completed, "", ""), (true, Stuck, "charge", "never")]
-    {
+    for (cleanup, status, step, error) in [
+        (false, Completed, "", ""),
+        (true, Failed, "charge", "never"),
+    ] {
         let mut world = workflow(v1::NewTask {
             cleanup,
+            always: !cleanup,
             ..Default::default()
         });
         run_next(&mut world, discard());

@@ -199,6 +199,10 @@ impl Bounded for v1::GetWorkflowRequest {
 impl Bounded for v1::ListWorkflowsRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.at_most("page_size", self.page_size, LIST_WORKFLOWS_PAGE_SIZE_MAX)?;
+        at.not_empty("group", self.group.as_ref())?;
+        at.text("group", self.group(), LIST_WORKFLOWS_GROUP_BYTES_MAX)?;
+        at.at_most_items("labels", self.labels.len(), LIST_WORKFLOWS_LABELS_MAX)?;
+        for text in &self.labels { at.text("labels", text, LIST_WORKFLOWS_LABELS_BYTES_MAX)?; }
         Ok(())
     }
 }

@@ -44,6 +44,8 @@ pub struct Command {
     pub overridden: bool,
     pub steps: Vec<Node>,
     pub exist_ok: bool,
+    pub force: bool,
+    pub labels: Vec<String>,
     pub name: String,
     pub every_ms: u64,
     pub key: String,

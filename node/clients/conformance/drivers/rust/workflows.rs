@@ -60,7 +60,12 @@ impl Driver {
             .with_defaults(|task| task.kind = command.kind);
         match command.call.as_str() {
             "create_workflow" => {
-                let steps = chain(&command.steps, &queue)?;
+                let steps = chain(&command.steps, &queue)?
+                    .group(command.group.as_deref().unwrap_or_default());
+                let steps = command
+                    .labels
+                    .iter()
+                    .fold(steps, |steps, label| steps.label(label));
                 Ok(json!(match command.exist_ok {
                     true => client.ensure_workflow(&self.namespace, steps).await?,
                     false => client.create_workflow(&self.namespace, steps).await?,
@@ -78,6 +83,7 @@ impl Driver {
                     command.status
                 ));
                 let statuses = Vec::from_iter(status.map(i32::from));
+                let (group, labels) = (command.group.clone(), command.labels.clone());
                 let read = |page: v1::ListWorkflowsResponse| {
                     listed.extend(page.workflows.iter().map(|it| {
                         let state = it.state().as_str_name().trim_start_matches("TASK_STATE_");
@@ -87,7 +93,15 @@ impl Driver {
                 };
                 client
                     .pages(
-                        request!(self, ListWorkflowsRequest { states, statuses }),
+                        request!(
+                            self,
+                            ListWorkflowsRequest {
+                                states,
+                                statuses,
+                                group,
+                                labels
+                            }
+                        ),
                         read,
                     )
                     .await?;
@@ -137,7 +151,8 @@ impl Driver {
                             self,
                             ActRequest {
                                 action,
-                                workflow: id
+                                workflow: id,
+                                force: command.force
                             }
                         ))
                         .await?

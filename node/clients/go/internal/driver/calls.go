@@ -65,14 +65,18 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 		info, err := s.Queue(ctx, c.Queue)
 		return object{"paused": info.Paused, "max_concurrency": info.Settings.MaxConcurrency}, err
 	case "create_workflow":
-		if c.ExistOK {
-			return s.EnsureWorkflow(ctx, node{Chain: c.Steps}.steps(queue))
+		steps := node{Chain: c.Steps}.steps(queue).WithLabels(c.Labels...)
+		if c.Group != nil {
+			steps = steps.WithGroup(*c.Group)
 		}
-		return s.CreateWorkflow(ctx, node{Chain: c.Steps}.steps(queue))
+		if c.ExistOK {
+			return s.EnsureWorkflow(ctx, steps)
+		}
+		return s.CreateWorkflow(ctx, steps)
 	case "child_results":
 		return taskstore.NewQueue[any, string](c.Queue).WithDefaults(taskstore.Options{Kind: c.Kind}).ChildResults(ctx, s, c.ID)
 	case "workflows":
-		listed := s.Workflows(ctx, states...)
+		listed := s.FindWorkflows(ctx, taskstore.WorkflowFilter{States: states, Group: c.Group, Labels: c.Labels})
 		if c.Status != "" {
 			listed = s.WorkflowsByStatus(ctx, c.Status)
 		}
@@ -96,6 +100,9 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "cancel_workflow":
 		return s.CancelWorkflow(ctx, c.ID)
 	case "act_on_workflow":
+		if c.Force {
+			return s.ActOnWorkflow(ctx, taskstore.ActionForceDelete, c.ID)
+		}
 		return s.ActOnWorkflow(ctx, taskstore.Action(c.Action), c.ID)
 	case "set_group_rate":
 		update := taskstore.QueueUpdate{GroupRateLimit: new(1), GroupRatePeriod: c.Every.optional()}

@@ -35,8 +35,10 @@ type command struct {
 	Group                                     *string
 	Priority                                  *int
 
-	AnyMember      bool    `json:"any_member"`
-	ByKind         bool    `json:"by_kind"`
+	AnyMember      bool `json:"any_member"`
+	ByKind         bool `json:"by_kind"`
+	Labels         []string
+	Force          bool
 	ExistOK        bool    `json:"exist_ok"`
 	RateLimit      limit   `json:"rate_limit"`
 	MaxTasks       int     `json:"max_tasks"`

@@ -45,6 +45,9 @@ const ListErrorBytesMax = 256
 const ListPayloadContainsBytesMax = 256
 const GetWorkflowPageSizeMax = 1000
 const ListWorkflowsPageSizeMax = 1000
+const ListWorkflowsGroupBytesMax = 128
+const ListWorkflowsLabelsMax = 8
+const ListWorkflowsLabelsBytesMax = 128
 const ListQueuesPrefixBytesMax = 63
 const ListQueuesPageSizeMax = 1000
 const GetRecordsKeysMax = 1000
@@ -224,6 +227,8 @@ type NewTask struct {
 	Cleanup       bool     `json:"cleanup,omitzero"`
 	WaitsWith     string   `json:"waits_with,omitzero"`
 	DelayMs       Duration `json:"delay_ms,omitzero"`
+	Always        bool     `json:"always,omitzero"`
+	Held          bool     `json:"held,omitzero"`
 	Traceparent   string   `json:"traceparent,omitzero"`
 	Tracestate    string   `json:"tracestate,omitzero"`
 }
@@ -269,6 +274,11 @@ type Task struct {
 	WaitsWith        string      `json:"waits_with,omitzero"`
 	Step             bool        `json:"step,omitzero"`
 	UnhandledMs      *Duration   `json:"unhandled_ms,omitzero"`
+	Always           bool        `json:"always,omitzero"`
+	Cancelling       bool        `json:"cancelling,omitzero"`
+	Cause            Enum        `json:"cause,omitzero"`
+	FailedStep       string      `json:"failed_step,omitzero"`
+	StepFinal        bool        `json:"step_final,omitzero"`
 	Traceparent      string      `json:"traceparent,omitzero"`
 	Tracestate       string      `json:"tracestate,omitzero"`
 }
@@ -278,6 +288,7 @@ type TaskError struct {
 	Message   string `json:"message,omitzero"`
 	StartedMs Time   `json:"started_ms,omitzero"`
 	Worker    string `json:"worker,omitzero"`
+	Cause     Enum   `json:"cause,omitzero"`
 }
 
 type CreateRequest struct {
@@ -308,9 +319,10 @@ type CreateResult struct {
 }
 
 type ItemError struct {
-	Code    int    `json:"code,omitzero"`
-	Reason  string `json:"reason,omitzero"`
-	Message string `json:"message,omitzero"`
+	Code      int    `json:"code,omitzero"`
+	Reason    string `json:"reason,omitzero"`
+	Message   string `json:"message,omitzero"`
+	Cancelled bool   `json:"cancelled,omitzero"`
 }
 
 type ClaimRequest struct {
@@ -425,6 +437,7 @@ type CancelRequest struct {
 type DeleteRequest struct {
 	Namespace string `json:"namespace,omitzero"`
 	ID        string `json:"id,omitzero"`
+	Force     bool   `json:"force,omitzero"`
 }
 
 type Filter struct {
@@ -447,6 +460,7 @@ type CountRequest struct {
 	Namespace string  `json:"namespace,omitzero"`
 	Filter    *Filter `json:"filter,omitzero"`
 	Action    Enum    `json:"action,omitzero"`
+	Force     bool    `json:"force,omitzero"`
 }
 
 type CountResponse struct {
@@ -489,6 +503,7 @@ type ActRequest struct {
 	Workflow      string   `json:"workflow,omitzero"`
 	MaxRevision   *uint64  `json:"max_revision,omitzero,string"`
 	MaxLeaseToken *uint64  `json:"max_lease_token,omitzero,string"`
+	Force         bool     `json:"force,omitzero"`
 }
 
 type ActResponse struct {
@@ -561,11 +576,13 @@ type Workflow struct {
 }
 
 type ListWorkflowsRequest struct {
-	Namespace string `json:"namespace,omitzero"`
-	States    []Enum `json:"states,omitzero"`
-	PageSize  int    `json:"page_size,omitzero"`
-	PageToken string `json:"page_token,omitzero"`
-	Statuses  []Enum `json:"statuses,omitzero"`
+	Namespace string   `json:"namespace,omitzero"`
+	States    []Enum   `json:"states,omitzero"`
+	PageSize  int      `json:"page_size,omitzero"`
+	PageToken string   `json:"page_token,omitzero"`
+	Statuses  []Enum   `json:"statuses,omitzero"`
+	Group     *string  `json:"group,omitzero"`
+	Labels    []string `json:"labels,omitzero"`
 }
 
 type ListWorkflowsResponse struct {
@@ -932,6 +949,7 @@ type DeleteQueueRequest struct {
 	Namespace string `json:"namespace,omitzero"`
 	Queue     string `json:"queue,omitzero"`
 	WithTasks bool   `json:"with_tasks,omitzero"`
+	Force     bool   `json:"force,omitzero"`
 }
 
 type GroupSettings struct {

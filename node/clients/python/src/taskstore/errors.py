@@ -137,3 +137,8 @@ def error_for(reason: str, detail: str, facts: Mapping[str, object] | None = Non
             return ApiVersionError(reason, STORE_IS_OLDER if is_unknown else detail, facts)
         detail = in_option_terms(detail)
     return ERROR_CLASSES.get(reason, StoreError)(reason, detail, facts)
+
+
+def invalid(field: str, bound: str) -> StoreError:
+    """Return an error in the store's form."""
+    return error_for("INVALID_FIELD", f"{field} {bound}", {"field": field, "bound": bound})

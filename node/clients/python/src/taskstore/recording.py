@@ -7,10 +7,8 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import unquote
 
-from .client.workflows import STEP_FLAGS
-from .errors import DuplicateError, ScheduleNotFoundError, StoreError, TaskNotFoundError, error_for
+from .errors import DuplicateError, ScheduleNotFoundError, StoreError, TaskNotFoundError, error_for, invalid
 from .protocol.messages import GroupSettings, QueueSettings, QueueStats
-from .protocol.validation import check_task, invalid
 from .protocol.wire import to_base64, to_fields, with_start_time
 from .task import FINISHED, Complete, Failure, Outcome, Task
 from .transport.retry import Attempt, Response
@@ -75,10 +73,11 @@ class Recording:
         """Yield each unfinished task once its children have finished. It must be settled before the next."""
         while task := next(filter(self._is_ready, self._tasks.values()), None):
             failed = self._failures(task)
-            if failed and task.get("needs_success"):
-                cause = failed[0]
-                error = cause["error"] if cause["state"] == "CANCELLED" else STOPPED.format(cause["id"])
-                task.update(state="CANCELLED", error=error)
+            if failed and not (task.get("always") or task.get("cleanup")):
+                step = failed[0].get("failed_step") or failed[0]["id"]
+                task.update(
+                    state="CANCELLED", cause="FAILED_STEP", failed_step=step, error=STOPPED.format(step)
+                )
             else:
                 task.update(state="RUNNING", children_failed=len(failed))
                 yield Task.read(task)
@@ -96,14 +95,14 @@ class Recording:
             )
 
     def _create(self, queue: str, request: Body) -> Body:
-        task = _checked(queue, request)
+        task = {**with_start_time(request), "queue": queue}
         if found := self._tasks.get(task["id"]):
             if not _is_repeat(task, found, has_delay=bool(request.get("delay_ms"))):
                 raise _duplicate(found)
-            if found["state"] in {"DISCARDED", "CANCELLED"} and not found.get("is_replaced"):
+            if found["state"] in {"DISCARDED", "CANCELLED"} and found.get("cause") != "REPLACED":
                 raise error_for(f"TASK_{found['state']}", f"task {found['id']} exists, and has ended")
         elif (found := self._key_holder(task)) and _replaces(task, found):
-            found.update(state="CANCELLED", error="", is_replaced=True)
+            found.update(state="CANCELLED", error="", cause="REPLACED")
             found = None
         if not found:
             self.created.append(Task.read(task))
@@ -111,8 +110,6 @@ class Recording:
         return {"id": (found or task)["id"], "revision": len(self._tasks), "existed": bool(found)}
 
     def _create_batch(self, queue: str, requests: list[Body]) -> list[Body]:
-        for request in requests:
-            _checked(queue, request)
         results: list[Body] = []
         for request in requests:
             try:
@@ -137,8 +134,8 @@ class Recording:
         has_records = any("record" in condition for condition in request["conditions"])
         if has_records or len(creates) + len(completes) < len(request["effects"]):
             raise NotImplementedError("a transaction without a store can only create and complete tasks")
-        tasks = [_checked(create["queue"], create["task"]) for create in creates]
-        is_workflow = any(task.get(flag) for task in tasks for flag in STEP_FLAGS)
+        tasks = [{**create["task"], "queue": create["queue"]} for create in creates]
+        is_workflow = any(task.get("parent") for task in tasks)
         for task in tasks:
             if found := self._tasks.get(task["id"]):
                 raise _duplicate(found)
@@ -199,6 +196,25 @@ class Recording:
     def _is_ready(self, task: Body) -> bool:
         return task["state"] not in FINISHED and all(one["state"] in FINISHED for one in self._children(task))
 
+    def _status(self, last: Body, ids: set[str]) -> tuple[str, Body]:
+        """Return a workflow's status, and its failing step."""
+        steps = [one for one in self._tasks.values() if one["id"] in ids]
+        final_parents = set()
+        for one in steps:
+            if one["state"] not in {"AVAILABLE", "CANCELLED"} or one.get("parent") in final_parents:
+                final_parents.add(one.get("waits_with") or one["id"])
+        dead = [one for one in steps if one["state"] == "DISCARDED"]
+        retriable = [one for one in dead if one.get("parent") not in final_parents]
+        failing = (retriable or dead or [{}])[0]
+        if last["state"] not in FINISHED:
+            return "FAILING" if dead else "RUNNING", failing
+        if retriable:
+            return "STUCK", failing
+        has_succeeded = last["state"] == "COMPLETED" and not (last.get("cleanup") and self._failures(last))
+        if has_succeeded and not any(one.get("cleanup") for one in dead):
+            return "COMPLETED", {}
+        return "FAILED" if dead else "CANCELLED", failing
+
     def _workflow(self, task: Body, *, only_children: bool) -> Body:
         last = task
         while last.get("parent"):
@@ -209,15 +225,7 @@ class Recording:
                 steps += self._children(one)
         states = {one["state"] for one in steps}
         ended = next((state for state in ("DISCARDED", "CANCELLED") if state in states), "COMPLETED")
-        ids = {one["id"] for one in steps}
-        discarded = (one for one in self._tasks.values() if one["state"] == "DISCARDED")
-        dead = next((one for one in discarded if one["id"] in ids), {})
-        if not states <= FINISHED:
-            status = "FAILING" if dead else "RUNNING"
-        elif last["state"] != "COMPLETED" or (last.get("cleanup") and self._failures(last)):
-            status = "STUCK"
-        else:
-            status, dead = "COMPLETED", {}
+        status, dead = self._status(last, {one["id"] for one in steps})
         return {
             "id": last["id"],
             "status": status,
@@ -227,12 +235,6 @@ class Recording:
             "steps": self._children(task) if only_children else steps,
             "next_page_token": "",
         }
-
-
-def _checked(queue: str, request: Body) -> Body:
-    """Validate a create, and return its task."""
-    check_task(queue, request, len(b64decode(request["payload"])))
-    return {**with_start_time(request), "queue": queue}
 
 
 def _is_repeat(task: Body, first: Body, *, has_delay: bool) -> bool:

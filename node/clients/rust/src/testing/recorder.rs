@@ -1,6 +1,6 @@
 //! Records the tasks that a test creates, and responds to the calls that concern them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use prost::Message;
@@ -73,15 +73,20 @@ impl Recorder {
             let failed = Vec::from_iter(failed.cloned());
             let task = &mut recording.tasks[slot];
             task.children_failed = failed.len() as u32;
-            let Some(cause) = failed.first().filter(|_| task.needs_success) else {
+            let Some(cause) = failed.first().filter(|_| !task.always && !task.cleanup) else {
                 task.set_state(Running);
                 return Some((slot, task.clone()));
             };
             task.set_state(Cancelled);
-            task.error = match cause.state() {
-                Cancelled => cause.error.clone(),
-                _ => format!("the workflow stopped: step {} did not complete", cause.id),
+            task.set_cause(v1::Cause::FailedStep);
+            task.failed_step = match cause.state() {
+                Cancelled => cause.failed_step.clone(),
+                _ => cause.id.clone(),
             };
+            task.error = format!(
+                "the workflow stopped: step {} did not complete",
+                task.failed_step
+            );
         }
     }
 
@@ -259,15 +264,7 @@ impl Recording {
         } else {
             Running
         };
-        let is_dead_step = |task: &&v1::Task| task.state() == Discarded && steps.contains(task);
-        let dead = self.tasks.iter().find(is_dead_step);
-        let status = match state {
-            Running if dead.is_some() => v1::WorkflowStatus::Failing,
-            Running => v1::WorkflowStatus::Running,
-            _ if self.failure_of(steps[0]).is_some() => v1::WorkflowStatus::Stuck,
-            _ => v1::WorkflowStatus::Completed,
-        };
-        let dead = dead.filter(|_| status != v1::WorkflowStatus::Completed);
+        let (status, dead) = self.status(&steps);
         let (failing_step, error) = dead.map_or(("", ""), |task| (&task.id, &task.error));
         Ok(v1::Workflow {
             id: steps[0].id.clone(),
@@ -280,17 +277,39 @@ impl Recording {
         })
     }
 
+    /// Returns the status of the workflow whose last step is `steps[0]`, and its failing step.
+    fn status(&self, steps: &[&v1::Task]) -> (v1::WorkflowStatus, Option<&v1::Task>) {
+        let ordered = || self.tasks.iter().filter(|task| steps.contains(task));
+        let mut final_parents = BTreeSet::new();
+        for step in ordered() {
+            if !matches!(step.state(), Available | Cancelled)
+                || final_parents.contains(&step.parent)
+            {
+                final_parents.insert(join(step));
+            }
+        }
+        let dead = || ordered().filter(|task| task.state() == Discarded);
+        let retriable = dead().find(|task| !final_parents.contains(&task.parent));
+        let failing = retriable.or(dead().next());
+        let status = match is_finished(steps[0]) {
+            false if failing.is_some() => v1::WorkflowStatus::Failing,
+            false => v1::WorkflowStatus::Running,
+            true if retriable.is_some() => v1::WorkflowStatus::Stuck,
+            true if self.failure_of(steps[0]).is_some() || dead().any(|it| it.cleanup) => {
+                v1::WorkflowStatus::Failed
+            }
+            true => return (v1::WorkflowStatus::Completed, None),
+        };
+        (status, failing)
+    }
+
     fn find(&self, id: &str) -> Result<usize, Status> {
         let slot = self.tasks.iter().position(|task| task.id == id);
         slot.ok_or_else(|| Status::not_found(format!("task {id} not found")))
     }
 
     fn children(&self, step: &v1::Task) -> impl Iterator<Item = &v1::Task> {
-        let parent = if step.waits_with.is_empty() {
-            &step.id
-        } else {
-            &step.waits_with
-        };
+        let parent = join(step);
         self.tasks.iter().filter(move |task| task.parent == *parent)
     }
 
@@ -301,6 +320,14 @@ impl Recording {
             Completed => None,
             _ => Some(task),
         }
+    }
+}
+
+/// The id that a step's children name as their parent.
+fn join(step: &v1::Task) -> &String {
+    match step.waits_with.is_empty() {
+        true => &step.id,
+        false => &step.waits_with,
     }
 }
 

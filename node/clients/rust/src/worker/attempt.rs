@@ -11,7 +11,7 @@ use tonic::Code;
 use super::context::{AttemptState, ReleaseReason};
 use super::lease_check::LeaseChecker;
 use super::pauses::GroupPauses;
-use super::renewal::Renewal;
+use super::renewal::{Interruption, Renewal};
 use super::{Context, Failure, LOG_TARGET, Outcome, Phase};
 use crate::client::TaskStoreClient;
 use crate::error::RetryAction;
@@ -108,7 +108,10 @@ impl Attempt {
         };
         let ended = tokio::select! {
             ended = work.join_next() => ended,
-            () = renewal.run(&self.client, &self.checker) => {
+            interruption = renewal.run(&self.client, &self.checker) => {
+                if interruption == Interruption::StepCancelled {
+                    return self.stop(work, renewal, &log).await;
+                }
                 match renewal.state.is_timed_out() {
                     true => log.failed(TIMED_OUT),
                     false => log.warn("lease lost; cancelling the handler", None),
@@ -157,6 +160,30 @@ impl Attempt {
             pause.mark_settled();
         }
         drop(slot);
+    }
+
+    /// Drops the handler of a cancelled step, and keeps the lease until its work has ended.
+    async fn stop(
+        mut self,
+        mut work: JoinSet<Result<Outcome, Failure>>,
+        renewal: Renewal,
+        log: &AttemptLog,
+    ) {
+        let Renewal {
+            heartbeat, state, ..
+        } = renewal;
+        let lease = heartbeat.lease.clone();
+        let renew = async {
+            heartbeat.run(&self.client).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = async { work.shutdown().await; state.idle().await } => {}
+            () = renew => {}
+            () = grace_over(&mut self.phase) => return,
+        }
+        self.settle(lease, Ok(Outcome::Release(Duration::ZERO)), &state, log)
+            .await;
     }
 
     /// Retries past the call deadline, because lease timers pause while there is no leader and finished work should not

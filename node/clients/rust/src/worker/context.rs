@@ -27,6 +27,7 @@ impl Context {
         let state = AttemptState {
             timeout,
             values: watch::Sender::default(),
+            busy: watch::Sender::default(),
         };
         state.ends_within(timeout.saturating_sub(elapsed));
         Context { task, state }
@@ -78,6 +79,21 @@ impl Context {
     pub fn is_timed_out(&self) -> bool {
         self.state.is_timed_out()
     }
+
+    /// Returns a guard for work that outlives the handler's future, such as a blocking call. If the task is a workflow
+    /// step and is cancelled, the steps after it wait until the guard is dropped.
+    pub fn busy(&self) -> Busy {
+        Busy {
+            _receiver: self.state.busy.subscribe(),
+        }
+    }
+}
+
+/// See [`Context::busy`].
+#[derive(Debug)]
+#[must_use = "move it into the work that it stands for"]
+pub struct Busy {
+    _receiver: watch::Receiver<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -85,6 +101,7 @@ pub(crate) struct AttemptState {
     /// Zero means no timeout.
     timeout: Duration,
     values: watch::Sender<Values>,
+    busy: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +133,11 @@ impl AttemptState {
             Some(ReleaseReason::PauseGroup(delay)) => Ok(Outcome::Release(delay)),
             _ => Err(failure),
         })
+    }
+
+    /// Resolves when no `Busy` is left.
+    pub(super) async fn idle(&self) {
+        self.busy.closed().await;
     }
 
     pub fn progress(&self) -> String {

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::attempt::{Attempt, lease_of};
-pub use self::context::Context;
+pub use self::context::{Busy, Context};
 use self::health::ClaimStatus;
 pub use self::health::Health;
 use self::lease_check::LeaseChecker;

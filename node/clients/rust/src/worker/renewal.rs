@@ -22,9 +22,15 @@ pub(super) struct Renewal {
     pub sent_progress: String,
 }
 
+/// Why a handler must stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interruption {
+    LeaseLost,
+    StepCancelled,
+}
+
 impl Renewal {
-    /// Returns when the lease is lost.
-    pub async fn run(&mut self, client: &TaskStoreClient, checker: &LeaseChecker) {
+    pub async fn run(&mut self, client: &TaskStoreClient, checker: &LeaseChecker) -> Interruption {
         let lease = self.heartbeat.lease.clone();
         let mut suspected = pin!(checker.suspects(&lease));
         let mut next_progress = Instant::now();
@@ -46,7 +52,8 @@ impl Renewal {
             match self.heartbeat.extend(client, progress.clone()).await {
                 Extension::Granted => {}
                 Extension::Failed => continue,
-                Extension::Lost => return,
+                Extension::Cancelled => return Interruption::StepCancelled,
+                Extension::Lost => return Interruption::LeaseLost,
             }
             if let Some(progress) = progress {
                 self.sent_progress = progress;

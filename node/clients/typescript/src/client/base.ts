@@ -26,6 +26,11 @@ export interface CallOptions {
   signal?: AbortSignal;
 }
 
+export interface DeleteOptions extends CallOptions {
+  /** Deletes the whole workflow of each step, even a running or stuck one, without its cleanup. */
+  force?: boolean;
+}
+
 type Page<Items> = Items & { next_page_token: string };
 
 /** The connection and the request helpers that all of a store's calls share. */

@@ -1,15 +1,14 @@
 import { JSON_TYPE } from "../protocol/codec.js";
 import { isPlain } from "../protocol/json.js";
-import { checkNewTask, withStartTime } from "../protocol/limits.js";
 import type { NewTaskJson } from "../protocol/v1.js";
-import type { TaskOptions } from "../task.js";
+import { withStartTime, type TaskOptions } from "../task.js";
 
 type Execute = (sql: string, values: string[]) => PromiseLike<unknown>;
 
 /** An open PostgreSQL transaction: a client such as that of `pg`, or a function that runs a statement in it. */
 export type SqlTransaction = { query: Execute } | Execute;
 
-export interface OutboxOptions extends Omit<TaskOptions, "parent" | "waitsWith"> {
+export interface OutboxOptions extends Omit<TaskOptions, "parent" | "waitsWith" | "held"> {
   /** `TABLE` or `SCHEMA.TABLE`. Defaults to `taskstore_outbox`. */
   table?: string;
 }
@@ -19,9 +18,6 @@ export function outboxInsert(queue: string, task: NewTaskJson, table = "taskstor
   if (!/^[a-z\d_]{1,63}(\.[a-z\d_]{1,63})?$/.test(table)) {
     throw new TypeError(`table must be TABLE or SCHEMA.TABLE, each 1 to 63 of a-z 0-9 _, got ${JSON.stringify(table)}`);
   }
-  if (task.parent) throw new TypeError("a task in the outbox cannot have a parent");
-  if (task.waits_with) throw new TypeError("a task in the outbox cannot have waitsWith");
-  checkNewTask(queue, task);
   // Some drivers would encode a `json` parameter a second time.
   const sql = `INSERT INTO "${table.replace(".", '"."')}" (queue, task) VALUES ($1, $2::text::json)`;
   // The table's trigger does not know `delay_ms`.

@@ -15,6 +15,8 @@ import { planCreate } from "./plan.js";
 
 /** How long a producer has to create all children of a task, across restarts. */
 const HOLD_MS = 86_400_000;
+/** The reasons for which a child that was rejected is not missing. */
+const EXISTS = ["DUPLICATE", "TASK_CANCELLED", "TASK_DISCARDED"];
 
 type Results = Map<EncodedTask, Created | StoreError>;
 
@@ -67,7 +69,7 @@ export class ProducerCalls extends BaseClient {
    * Creates any number of tasks. Throws `BatchError` if some were rejected.
    *
    * A parent waits for all its children, even if they span several requests, which needs the `Manage` permission.
-   * After `OUTCOME_UNKNOWN`, repeat the call with the same ids within a day.
+   * After an error, repeat the call with the same ids within a day. Later, the parent stops at a dead-lettered child.
    */
   async createMany<P, I = P>(
     queue: Destination<P, I>,
@@ -79,7 +81,7 @@ export class ProducerCalls extends BaseClient {
     const { requests, held } = planCreate(encoded);
     const results: Results = new Map();
     if (held.length > 0) await this.#checkManagePermission(name, call);
-    for (const task of held) task.body.not_before_ms = unixMs() + HOLD_MS;
+    for (const task of held) Object.assign(task.body, { held: true, not_before_ms: unixMs() + HOLD_MS });
     try {
       for (const request of requests) await this.#createBatch(name, request, results, call);
       await this.#releaseHeld(name, held, results, call);
@@ -113,6 +115,9 @@ export class ProducerCalls extends BaseClient {
       const request = { path: path`/tasks/${task.id}`, signal: call.signal };
       task.body.not_before_ms = (await this.transport.send<TaskJson>({ method: "GET", ...request })).not_before_ms;
       await this.#createBatch(queue, [task], results, call);
+    }
+    for (const [task, result] of results) {
+      if (task.body.parent && result instanceof StoreError && !EXISTS.includes(result.reason)) return;
     }
     // A different id means that the unique key matched an existing task, which was never held.
     const created = held.filter((task) => (results.get(task) as Partial<Created>).id === task.id);

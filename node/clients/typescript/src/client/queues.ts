@@ -3,7 +3,7 @@ import { toFields } from "../protocol/codec.js";
 import * as v1 from "../protocol/v1.js";
 import { wholeQueue, type QueueRef } from "../queue.js";
 import { path } from "../transport/transport.js";
-import type { CallOptions } from "./base.js";
+import type { CallOptions, DeleteOptions } from "./base.js";
 import { decodeListedQueue, decodeQueue, type ListedQueue, type QueueInfo, type QueueSettings } from "./settings.js";
 import { TaskCalls } from "./tasks.js";
 
@@ -48,9 +48,12 @@ export class QueueCalls extends TaskCalls {
    *
    * Throws `WRONG_STATE` if unfinished tasks remain without `withTasks`, or if the queue stops shrinking.
    */
-  async deleteQueue(queue: QueueRef, { withTasks, signal }: { withTasks?: boolean } & CallOptions = {}): Promise<void> {
+  async deleteQueue(
+    queue: QueueRef,
+    { withTasks, force, signal }: { withTasks?: boolean } & DeleteOptions = {},
+  ): Promise<void> {
     const name = wholeQueue(queue);
-    const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks }, signal };
+    const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks, force }, signal };
     for (let previous = Infinity; ;) {
       const { stats, paused, settings } = decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
       const unfinished = stats.pending + stats.scheduled + stats.available + stats.running + stats.retryable;

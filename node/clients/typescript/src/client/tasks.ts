@@ -8,7 +8,7 @@ import { nameOf, wholeQueue, withKind, type QueueRef } from "../queue.js";
 import { decodeClaimed, decodeTask, type ClaimedJson, type Task } from "../task.js";
 import { outcomeUnknown } from "../transport/retry.js";
 import { path } from "../transport/transport.js";
-import type { CallOptions } from "./base.js";
+import type { CallOptions, DeleteOptions } from "./base.js";
 import { ProducerCalls } from "./producer.js";
 
 /** Selects the tasks of a bulk action. A field that is present must not be empty, 0, `null` or `undefined`. */
@@ -150,7 +150,7 @@ export class TaskCalls extends ProducerCalls {
 
   /**
    * Cancels a task. A running handler's signal is aborted in about a second, and a bulk retry skips a dead letter.
-   * Given a workflow's id, this cancels only its last step: see `cancelWorkflow`.
+   * A workflow step is cancelled with the steps before it, so a workflow's id cancels the workflow.
    */
   async cancel(id: string, call: CallOptions = {}): Promise<void> {
     const response = await this.post<{ workflow_continues?: boolean }>(path`/tasks/${id}:cancel`, {}, call);
@@ -167,9 +167,9 @@ export class TaskCalls extends ProducerCalls {
   }
 
   /** Deletes a task in any state, if it exists. Its id can be reused. */
-  async deleteTask(id: string, { signal }: CallOptions = {}): Promise<void> {
+  async deleteTask(id: string, { force, signal }: DeleteOptions = {}): Promise<void> {
     try {
-      await this.transport.send({ method: "DELETE", path: path`/tasks/${id}`, signal });
+      await this.transport.send({ method: "DELETE", path: path`/tasks/${id}`, query: { force }, signal });
     } catch (error) {
       if (!hasReason(error, "TASK_NOT_FOUND")) throw error;
     }
@@ -182,15 +182,15 @@ export class TaskCalls extends ProducerCalls {
   async act(
     action: "RUN" | "CANCEL" | "DELETE",
     queue: QueueRef,
-    { signal, ...filter }: TaskFilter & CallOptions = {},
+    { force, signal, ...filter }: TaskFilter & DeleteOptions = {},
   ): Promise<number> {
     const name = nameOf(queue);
-    const body = { action, filter: { ...toFilter(withKind(queue, filter), FILTER_FIELDS), queue: name } };
+    const body = { action, force, filter: { ...toFilter(withKind(queue, filter), FILTER_FIELDS), queue: name } };
     for (let changed = 0; ;) {
       const { tasks, more, spared } = await this.post<ActJson>("/tasks:act", body, { signal });
       changed += tasks;
       if (more) continue;
-      const why = action === "RUN" ? "they have expired" : "a workflow still needs them";
+      const why = action === "RUN" ? "they have expired, or are final steps" : "a workflow still needs them";
       if (spared) this.transport.logger.warn(`skipped ${spared} tasks of queue ${name}, because ${why}`);
       return changed;
     }

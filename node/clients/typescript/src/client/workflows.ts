@@ -2,11 +2,11 @@ import { StoreError, TaskFailedError } from "../errors.js";
 import { toFilter } from "../protocol/codec.js";
 import { decodeListedWorkflow } from "../protocol/v1.js";
 import type { ListedWorkflow, ListedWorkflowJson, TaskJson, TaskState, WorkflowStatus } from "../protocol/v1.js";
-import { isIn, nameOf, type QueueRef } from "../queue.js";
-import { decodeTask, type Task } from "../task.js";
+import { defaultsOf, isIn, nameOf, type QueueRef } from "../queue.js";
+import { decodeTask, withDefaults, type Task } from "../task.js";
 import { path } from "../transport/transport.js";
 import type { Steps } from "../workflow.js";
-import type { CallOptions } from "./base.js";
+import type { CallOptions, DeleteOptions } from "./base.js";
 import { RecordCalls } from "./records.js";
 
 /** The number of effects that a transaction can have. */
@@ -32,13 +32,19 @@ export interface Workflow {
 interface WorkflowFilter {
   states?: readonly TaskState[];
   statuses?: readonly WorkflowStatus[];
+  /** A step must be in this group. */
+  group?: string;
+  /** A step must have all of them. */
+  labels?: readonly string[];
 }
 
-/** Flags a first step if no step has a flag, or the store would take the steps for plain dependencies. */
-function marked(effects: Steps["effects"]): Steps["effects"] {
-  const flags = effects.flatMap((one) => [one.needsSuccess, one.cleanup, one.waitsWith]);
-  if (effects.length === 1 || flags.some(Boolean)) return effects;
-  return effects.map((one, index) => (index === effects.length - 1 ? { ...one, needsSuccess: true } : one));
+interface WorkflowOptions extends CallOptions {
+  /** The group of every step that has none. */
+  group?: string;
+  /** Every step gets these beside its own. */
+  labels?: readonly string[];
+  /** Succeed if the last step's id exists. That id must be explicit. */
+  existOk?: boolean;
 }
 
 /** The calls that create, read and manage workflows. */
@@ -47,12 +53,11 @@ export class WorkflowCalls extends RecordCalls {
    * Creates a `chain` of up to 1,000 steps atomically, and returns the id of the last one. The workflow stops at a step
    * that is dead-lettered or cancelled, until that step is retried.
    *
-   * If a step's id exists, nothing is created. That throws `DUPLICATE`, unless `existOk` is set, which needs an explicit
-   * id on the last step.
+   * If a step's id exists, nothing is created. That throws `DUPLICATE`, but see `existOk`.
    */
   async createWorkflow(
     { effects, generatedIds }: Steps,
-    { existOk, ...call }: { existOk?: boolean } & CallOptions = {},
+    { existOk, group, labels = [], ...call }: WorkflowOptions = {},
   ): Promise<string> {
     const [last, ...others] = effects.filter((effect) => !effect.parent);
     if (!last || others.length > 0) throw new TypeError("a workflow must end with a single step");
@@ -60,19 +65,23 @@ export class WorkflowCalls extends RecordCalls {
       throw new StoreError("TOO_LARGE", `a workflow can have at most ${STEPS_MAX} steps, got ${effects.length}`);
     }
     if (existOk && generatedIds.includes(last.id)) throw new TypeError("existOk needs an explicit id on the last step");
+    const owned = effects.map((step) => {
+      const own = withDefaults(defaultsOf(step.create), step);
+      const all = [...new Set([...(own.labels ?? []), ...labels])];
+      return { ...step, group: own.group || group, labels: all.length > 0 ? all : undefined };
+    });
     try {
-      await this.write(marked(effects), call);
+      await this.write(owned, call);
     } catch (error) {
       const isDuplicate = error instanceof StoreError && error.reason === "DUPLICATE";
-      // Any other id is that of a task which holds a step's unique key.
-      if (!existOk || !isDuplicate || !effects.map<unknown>(({ id }) => id).includes(error.facts.id)) throw error;
+      if (!existOk || !isDuplicate || error.facts.id !== last.id) throw error;
     }
     return last.id;
   }
 
   /** Lists the workflows, newest first. */
   async *workflows({ signal, ...filter }: WorkflowFilter & CallOptions = {}): AsyncGenerator<ListedWorkflow, void> {
-    const query = toFilter(filter, { states: "states", statuses: "statuses" });
+    const query = toFilter(filter, { states: "states", statuses: "statuses", group: "group", labels: "labels" });
     for await (const page of this.pages<{ workflows: ListedWorkflowJson[] }>("/workflows", query, { signal })) {
       yield* page.workflows.map(decodeListedWorkflow);
     }
@@ -106,14 +115,18 @@ export class WorkflowCalls extends RecordCalls {
     return this.#read(id, false, call);
   }
 
-  /** Cancels all steps of the workflow that a task belongs to, and returns the number of steps changed. */
+  /** Stops the workflow that a task belongs to, and runs its cleanup steps. Returns the number of steps cancelled. */
   cancelWorkflow(id: string, call: CallOptions = {}): Promise<number> {
     return this.actOnWorkflow("CANCEL", id, call);
   }
 
   /** Retries, cancels or deletes the workflow that a task belongs to, and returns the number of steps changed. */
-  async actOnWorkflow(action: "RUN" | "CANCEL" | "DELETE", id: string, call: CallOptions = {}): Promise<number> {
-    return (await this.post<{ tasks: number }>("/tasks:act", { action, workflow: id }, call)).tasks;
+  async actOnWorkflow(
+    action: "RUN" | "CANCEL" | "DELETE",
+    id: string,
+    { force, ...call }: DeleteOptions = {},
+  ): Promise<number> {
+    return (await this.post<{ tasks: number }>("/tasks:act", { action, workflow: id, force }, call)).tasks;
   }
 
   async #read(id: string, children: boolean, call: CallOptions): Promise<Workflow> {

@@ -9,11 +9,17 @@ export const JSON_TYPE = "application/json";
 /** A JSON object on the wire. Fields that are `undefined` are not sent. */
 export type Body = Record<string, unknown>;
 
-/** The result of one item in a batch. */
-export type ItemJson<T> = (T & { error?: undefined }) | { error: { reason: string; message: string } };
+interface ItemErrorJson {
+  reason: string;
+  message: string;
+  cancelled?: boolean;
+}
 
-export function itemError({ reason, message }: { reason: string; message: string }): StoreError {
-  return rejection(reason, message);
+/** The result of one item in a batch. */
+export type ItemJson<T> = (T & { error?: undefined }) | { error: ItemErrorJson };
+
+export function itemError(error: ItemErrorJson): StoreError {
+  return rejection(error.reason, error.message, error.cancelled ? { cancelled: "true" } : {});
 }
 
 /** Encodes a payload, result or value as Base64: bytes unchanged, `undefined` as empty, and anything else as JSON. */

@@ -43,6 +43,9 @@ export const LIST_ERROR_BYTES_MAX = 256;
 export const LIST_PAYLOAD_CONTAINS_BYTES_MAX = 256;
 export const GET_WORKFLOW_PAGE_SIZE_MAX = 1000;
 export const LIST_WORKFLOWS_PAGE_SIZE_MAX = 1000;
+export const LIST_WORKFLOWS_GROUP_BYTES_MAX = 128;
+export const LIST_WORKFLOWS_LABELS_MAX = 8;
+export const LIST_WORKFLOWS_LABELS_BYTES_MAX = 128;
 export const LIST_QUEUES_PREFIX_BYTES_MAX = 63;
 export const LIST_QUEUES_PAGE_SIZE_MAX = 1000;
 export const GET_RECORDS_KEYS_MAX = 1000;
@@ -151,6 +154,19 @@ const EMPTY = Buffer.alloc(0);
 function fromBase64(text: string): Uint8Array {
   return text ? Buffer.from(text, "base64") : EMPTY;
 }
+
+/** Why a task or an attempt has failed. A newer store may add values. */
+export type Cause =
+  | "UNSPECIFIED"
+  | "EXPIRED"
+  | "TIMED_OUT"
+  | "LEASE_EXPIRED"
+  | "PAYLOAD_LOST"
+  | "NO_HANDLER"
+  | "NOT_RELEASED"
+  | "CANCELLED"
+  | "REPLACED"
+  | "FAILED_STEP";
 
 export interface CreateResponse {
   id: string;
@@ -473,7 +489,7 @@ export interface NewTask {
    */
   group: string;
   /**
-   * Dependency: the id of a task that waits until this task and its other children have finished. The parent must
+   * Dependency: the id of a task that runs once this task and its other children have completed. The parent must
    * already be pending, or come earlier in the same request.
    */
   parent: string;
@@ -489,9 +505,12 @@ export interface NewTask {
    * means never.
    */
   expiresMs: number;
-  /** Run only if all children complete. Otherwise the task is cancelled, until the child that failed is retried. */
+  /** Ignored from feature level 11 on, where it is the default: run only if all children complete. */
   needsSuccess: boolean;
-  /** Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes needs_success. */
+  /**
+   * Cleanup step: run even if a child fails or the workflow is cancelled, and pass that failure on to the parent.
+   * Excludes always and an expiration.
+   */
   cleanup: boolean;
   /**
    * Fan-out: the id of a parallel step of the same workflow, whose children this task also waits for. That step
@@ -503,6 +522,13 @@ export interface NewTask {
    * At most 3,650 days.
    */
   delayMs: number;
+  /** Run even if a child fails, and handle that failure, so that the parent runs too. */
+  always: boolean;
+  /**
+   * Keep the parent waiting while its other children are created. Run releases the task, and it is dead-lettered
+   * if its delay ends first. Requires parent and a delay.
+   */
+  held: boolean;
   /** Trace context: the W3C traceparent header. */
   traceparent: string;
   /** Trace context: the W3C tracestate header. */
@@ -530,6 +556,8 @@ export interface NewTaskJson {
   cleanup?: boolean;
   waits_with?: string;
   delay_ms?: number;
+  always?: boolean;
+  held?: boolean;
   traceparent?: string;
   tracestate?: string;
 }
@@ -556,6 +584,8 @@ export function decodeNewTask(json: NewTaskJson): NewTask {
     cleanup: json.cleanup ?? false,
     waitsWith: json.waits_with ?? "",
     delayMs: json.delay_ms ?? 0,
+    always: json.always ?? false,
+    held: json.held ?? false,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -582,6 +612,8 @@ export const NEW_TASK_FIELDS = {
   cleanup: "cleanup",
   waitsWith: "waits_with",
   delayMs: "delay_ms",
+  always: "always",
+  held: "held",
   traceparent: "traceparent",
   tracestate: "tracestate",
 };
@@ -1029,13 +1061,23 @@ export interface Task {
   cleanup: boolean;
   /** Id of the parallel step whose children this task shares. */
   waitsWith: string;
-  /** Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part of a fan-out. */
+  /** Whether the task is a workflow step: it has a parent or children. */
   step: boolean;
   /**
    * How long the task has been delayed because workers had no handler for its kind. A store that supports
    * `unhandled` releases sets it on every claimed task.
    */
   unhandledMs: number | undefined;
+  /** Whether the task runs even if a child fails, and handles that failure. */
+  always: boolean;
+  /** Whether the step has been cancelled, and still waits for its worker to let go or for its children to end. */
+  cancelling: boolean;
+  /** Why the task was cancelled, or else what caused its `error`. */
+  cause: Cause;
+  /** With the cause FAILED_STEP, the id of the step that failed. */
+  failedStep: string;
+  /** Whether the step has failed for good, because a later step has started or its workflow has closed. */
+  stepFinal: boolean;
   traceparent: string;
   tracestate: string;
 }
@@ -1081,6 +1123,11 @@ export interface TaskJson {
   waits_with?: string;
   step?: boolean;
   unhandled_ms?: number;
+  always?: boolean;
+  cancelling?: boolean;
+  cause?: Cause;
+  failed_step?: string;
+  step_final?: boolean;
   traceparent?: string;
   tracestate?: string;
 }
@@ -1127,6 +1174,11 @@ export function decodeTask(json: TaskJson): Task {
     waitsWith: json.waits_with ?? "",
     step: json.step ?? false,
     unhandledMs: json.unhandled_ms,
+    always: json.always ?? false,
+    cancelling: json.cancelling ?? false,
+    cause: json.cause ?? "UNSPECIFIED",
+    failedStep: json.failed_step ?? "",
+    stepFinal: json.step_final ?? false,
     traceparent: json.traceparent ?? "",
     tracestate: json.tracestate ?? "",
   };
@@ -1141,6 +1193,8 @@ export interface TaskError {
   startedMs: number;
   /** Name of the attempt's worker. */
   worker: string;
+  /** What caused the error. */
+  cause: Cause;
 }
 
 export interface TaskErrorJson {
@@ -1148,6 +1202,7 @@ export interface TaskErrorJson {
   message?: string;
   started_ms?: number;
   worker?: string;
+  cause?: Cause;
 }
 
 export function decodeTaskError(json: TaskErrorJson): TaskError {
@@ -1156,6 +1211,7 @@ export function decodeTaskError(json: TaskErrorJson): TaskError {
     message: json.message ?? "",
     startedMs: json.started_ms ?? 0,
     worker: json.worker ?? "",
+    cause: json.cause ?? "UNSPECIFIED",
   };
 }
 

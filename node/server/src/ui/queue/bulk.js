@@ -12,7 +12,7 @@ import { may } from "../session.js";
 import { ALL_STATES, FAILED, STATES, UNFINISHED, countOf } from "../states.js";
 import { actOnIds } from "../task/act.js";
 import { resource } from "../urls.js";
-import { OTHERS_GO_ON, isStopped, isUnfinishedStep } from "../workflow/steps.js";
+import { isStopped, isUnfinishedStep } from "../workflow/steps.js";
 import { writeButton } from "../writes.js";
 import { FILTER_FIELDS, apiFilter, fieldText } from "./filter.js";
 
@@ -64,12 +64,13 @@ function question({ label, action }, { tasks, unfinished, needed = 0 }, scope, a
 
 /** @type {(bulk: BulkAction) => Content} */
 const stepWarning = ({ action }) =>
-  action !== "RUN" && h("p", { class: "danger" }, "This includes steps of workflows. ", OTHERS_GO_ON);
+  action === "CANCEL" &&
+  h("p", { class: "danger" }, "This includes steps of workflows. The steps before them are cancelled too.");
 
 /** @type {(bulk: BulkAction, spared: number) => string} */
 function sparedNote({ action }, spared) {
   if (spared === 0) return "";
-  if (action === "RUN") return ` Skipped ${plural(spared, "expired task")}.`;
+  if (action === "RUN") return ` Skipped ${plural(spared, "expired or final task")}.`;
   return ` Kept ${plural(spared, "step")} that a workflow still needs.`;
 }
 

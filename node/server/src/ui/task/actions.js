@@ -9,18 +9,13 @@ import { notify } from "../messages.js";
 import { may } from "../session.js";
 import { UNFINISHED } from "../states.js";
 import { queueUrl } from "../urls.js";
-import { isCancellable, retryWorkflow } from "../workflow/actions.js";
-import { OTHERS_GO_ON, isBlocked, isStopped, otherUnfinished, shownState } from "../workflow/steps.js";
+import { deleteWorkflow, isCancellable, retryWorkflow } from "../workflow/actions.js";
+import { TAKES_EARLIER_STEPS, isLive, isStopped, shownState } from "../workflow/steps.js";
 import { writeButton } from "../writes.js";
 import { actOnTask } from "./act.js";
 import { createTask } from "./editor.js";
-import { workflowOf } from "./workflow.js";
 
 /** @typedef {Workflow | Error | undefined} Membership An error if the task's workflow could not be read. */
-
-/** @type {(task: Task, workflow: Membership) => boolean} */
-const othersMayGoOn = (task, workflow) =>
-  workflow instanceof Error || (workflow !== undefined && otherUnfinished(task, workflow) > 0);
 
 /** @type {(...text: Content[]) => Content} */
 const warning = (...text) => h("p", { class: "danger" }, text);
@@ -28,28 +23,23 @@ const warning = (...text) => h("p", { class: "danger" }, text);
 /** @type {(task: Task) => boolean} */
 const isUnfinished = ({ state }) => UNFINISHED.includes(state);
 
-/** @type {(write: Write, task: Task, workflow: Membership) => Promise<Question | void>} */
-async function describeCancel(write, task, workflow) {
-  const warnings = [
-    isStopped(task) && "This also cancels the dead-lettered steps that stopped it, so a redrive will not run them. ",
-    othersMayGoOn(task, workflow) && OTHERS_GO_ON,
-  ];
+/** @type {(write: Write, task: Task) => Promise<Question | void>} */
+async function describeCancel(write, task) {
   async function act() {
     // An unfinished task may change at any moment, and is to be cancelled all the same.
     const goesOn = await actOnTask(write, "CANCEL", task, isUnfinished(task) ? undefined : task.revision);
     if (goesOn) notify("Cancelled this step only. Other steps of its workflow go on.");
   }
-  if (!warnings.some(Boolean)) return act();
-  return { label: "Cancel the step", style: "destructive", content: warning(warnings), act };
+  if (!task.step) return act();
+  return { label: "Cancel the step", style: "destructive", content: warning(TAKES_EARLIER_STEPS), act };
 }
 
-/** @type {(write: Write, task: Task, workflow: Membership) => Question} */
-function describeDelete(write, task, workflow) {
+/** @type {(write: Write, task: Task) => Question} */
+function describeDelete(write, task) {
   const content = warning(
     isUnfinished(task) && `The task is unfinished: ${shownState(task)[0].toLowerCase()}. `,
     "Deleting cannot be undone.",
-    task.step && task.parent && " Later steps that need this one will not run.",
-    othersMayGoOn(task, workflow) && ` ${OTHERS_GO_ON}`,
+    task.step && " Its workflow can then no longer be retried.",
   );
   async function act() {
     await actOnTask(write, "DELETE", task, task.revision);
@@ -60,15 +50,12 @@ function describeDelete(write, task, workflow) {
 
 /** @type {(task: Task, workflow: Membership, signal: AbortSignal) => Content} */
 export function taskButtons(task, workflow, signal) {
-  const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state);
-  const canRunNow = ["PENDING", "SCHEDULED", "RETRYABLE"].includes(task.state) && !isBlocked(task);
+  const canRetry = ["DISCARDED", "CANCELLED"].includes(task.state) && !task.step_final;
+  const canRunNow = ["SCHEDULED", "RETRYABLE"].includes(task.state);
+  const deletesAll = workflow && !(workflow instanceof Error) && (isLive(workflow) || workflow.id === task.id);
 
   /** @type {(describe: typeof describeCancel | typeof describeDelete) => (write: Write) => Promise<void>} */
-  const confirmed = (describe) => (write) =>
-    confirmUnchanged(signal, async () => {
-      const current = await getTask(task);
-      return describe(write, current, await workflowOf(current, signal));
-    });
+  const confirmed = (describe) => (write) => confirmUnchanged(signal, async () => describe(write, await getTask(task)));
 
   /** @param {Write} write */
   async function rerun(write) {
@@ -82,7 +69,7 @@ export function taskButtons(task, workflow, signal) {
   }
 
   const runButton =
-    canRetry && isBlocked(task)
+    canRetry && isStopped(task)
       ? writeButton("run-workflow", "Retry workflow", (write) => retryWorkflow(task, write, signal), {
           style: "primary",
         })
@@ -96,11 +83,14 @@ export function taskButtons(task, workflow, signal) {
   return [
     mayManage && runButton,
     mayManage &&
-      writeButton("cancel-task", workflow ? "Cancel this step only" : "Cancel", confirmed(describeCancel), {
-        applies: isUnfinished(task) || isCancellable(task),
+      writeButton("cancel-task", "Cancel", confirmed(describeCancel), {
+        applies: (isUnfinished(task) && !task.cancelling) || isCancellable(task),
       }),
     // A copy needs the payload.
     may("Create", task) && may("Read", task) && writeButton("copy-task", "Rerun", rerun),
-    mayManage && writeButton("delete-task", "Delete", confirmed(describeDelete)),
+    mayManage &&
+      (deletesAll
+        ? writeButton("delete-workflow", "Delete workflow", (write) => deleteWorkflow(task, write, signal))
+        : writeButton("delete-task", "Delete", confirmed(describeDelete))),
   ];
 }

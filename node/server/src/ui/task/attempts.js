@@ -6,9 +6,6 @@ import { age, duration, errorSummary, number } from "../format.js";
 
 /** @typedef {{ count?: number, started_ms: number, time: Content, worker: string, outcome: string }} Attempt */
 
-// It uses up no attempt.
-const LEASE_EXPIRED = "the lease expired";
-
 /** @type {Column<Attempt>[]} */
 const COLUMNS = [
   ["Attempt", "", ({ count = 0 }) => (count > 0 ? number(count) : muted("–"))],
@@ -38,8 +35,9 @@ export function attemptsSection(task) {
   const last = latest(task);
   // A manual retry starts the count again, so the numbers run out before the errors that preceded it.
   let count = task.attempts - (last?.count ? 1 : 0);
-  const failed = task.errors.toReversed().map(({ started_ms, failed_ms, worker, message }) => ({
-    count: message === LEASE_EXPIRED ? 0 : count--,
+  const failed = task.errors.toReversed().map(({ started_ms, failed_ms, worker, message, cause }) => ({
+    // That uses up no attempt.
+    count: cause === "LEASE_EXPIRED" ? 0 : count--,
     started_ms,
     time: runTime(started_ms, failed_ms),
     worker,

@@ -49,5 +49,7 @@ export function explainState(task, group) {
         ? "Stopped: an earlier step did not complete. Retry that step, or the workflow."
         : "It runs again only if you retry it.",
   };
+  if (task.cancelling) return "Cancelled. It ends once its worker and the steps before it have stopped.";
+  if (task.step_final) return "It cannot be retried, because a later step has started or its workflow has closed.";
   return explanations[task.state]?.();
 }

@@ -6,7 +6,6 @@ import { h } from "../dom.js";
 import { stepCount } from "../states.js";
 import { readSummary } from "../workflow/read.js";
 import { statusBadge } from "../workflow/status.js";
-import { otherUnfinished } from "../workflow/steps.js";
 
 /**
  * Resolves to undefined for a task on its own. An error is returned so that the task stays visible, for example to a
@@ -26,13 +25,11 @@ export async function workflowOf(task, signal) {
 export function workflowNote(task, workflow) {
   const attributes = { id: "step-of", class: "card", "data-key": "step-of" };
   if (workflow instanceof Error) return h("p", attributes, "A step of a workflow. ", muted(workflow.message));
-  const goesOn = task.state === "CANCELLED" && otherUnfinished(task, workflow) > 0;
   return h(
     "p",
     attributes,
     workflow.id === task.id ? "The last step of workflow " : "A step of workflow ",
     workflowLink(task.namespace, workflow.id),
     statusBadge(workflow),
-    goesOn && h("strong", { class: "warning" }, "Other steps go on. To stop them, cancel the workflow."),
   );
 }

@@ -31,7 +31,7 @@ const PRESENTED_FIELDS =
   `namespace queue id kind payload content_type priority not_before_ms lease_ms max_attempts state
   attempts lease_expirations created_ms finished_ms lease_token result error payload_bytes revision group parent children
   children_failed waits_for waits_until_ms errors worker timeout_ms expires_ms started_ms last_worker
-  namespace_full step cleanup waits_with unhandled_ms`.split(/\s+/);
+  namespace_full step cleanup always cancelling cause failed_step step_final waits_with unhandled_ms`.split(/\s+/);
 
 /** @type {Schema} */
 let taskSchema;
@@ -77,6 +77,8 @@ function taskDetails(task, mayRead) {
     ["Parent", task.parent && taskLink(task.namespace, task.parent)],
     ["Parallel with", task.waits_with && taskLink(task.namespace, task.waits_with)],
     ["Cleanup step", task.cleanup && "Runs even if an earlier step fails"],
+    ["Always step", task.always && "Runs even if an earlier step fails, and handles that failure"],
+    ["Failed step", task.failed_step && taskLink(task.namespace, task.failed_step)],
     ["Children", children.map(([label, count]) => `${number(count)} ${label}`).join(", ")],
     ["Payload size", [byteSize(task.payload_bytes), isDropped && muted(` (${why})`)]],
     ["Content type", task.content_type],

@@ -10,7 +10,7 @@ import { notify } from "../messages.js";
 import { UNFINISHED, stepCount } from "../states.js";
 import { resource, viewUrl } from "../urls.js";
 import { readSteps, readSummary } from "./read.js";
-import { isStopped } from "./steps.js";
+import { SKIPS_CLEANUP, isLive, isStopped } from "./steps.js";
 
 const STEPS_NAMED_MAX = 10;
 
@@ -24,12 +24,13 @@ const readUnsuccessful = (id, signal) => readSteps(id, ["DISCARDED", "CANCELLED"
  * Whether a redrive would run this finished task. It can then be cancelled.
  * @type {(task: Task) => boolean}
  */
-export const isCancellable = (task) => task.state === "DISCARDED" || (task.step && isStopped(task));
+export const isCancellable = (task) =>
+  !task.step_final && (task.state === "DISCARDED" || (task.step && isStopped(task)));
 
-/** @type {(write: Write, id: WorkflowId, action: string, revision?: string) => Promise<number>} */
-async function send(write, { namespace, id }, action, max_revision) {
+/** @type {(write: Write, id: WorkflowId, action: string, revision?: string, force?: boolean) => Promise<number>} */
+async function send(write, { namespace, id }, action, max_revision, force) {
   /** @type {{ tasks: number }} */
-  const { tasks } = await write(`${resource(namespace, "tasks")}:act`, { action, workflow: id, max_revision });
+  const { tasks } = await write(`${resource(namespace, "tasks")}:act`, { action, workflow: id, max_revision, force });
   return tasks;
 }
 
@@ -57,7 +58,7 @@ function stepList(steps) {
 export const retryWorkflow = (id, write, signal) =>
   confirmUnchanged(signal, async () => {
     const workflow = await readUnsuccessful(id, signal);
-    const steps = workflow.steps.reverse();
+    const steps = workflow.steps.filter((step) => !step.step_final).reverse();
     if (steps.length === 0) return notify("No steps to retry.");
     const cancelled = steps.filter((step) => step.state === "CANCELLED" && !isStopped(step));
     const entries = [
@@ -85,8 +86,8 @@ export const cancelWorkflow = (id, write, signal) =>
     const { revision, note } = guard(workflow);
     const content = [
       unfinished > 0 &&
-        h("p", {}, `This cancels ${plural(unfinished, "unfinished step")}, including any cleanup steps.`),
-      running > 0 && h("p", {}, "What a running or completed step has already done is not undone."),
+        h("p", {}, `This cancels ${plural(unfinished, "unfinished step")}. Cleanup steps among them still run.`),
+      running > 0 && h("p", {}, "Running steps are told to stop, and the cleanup waits for them."),
       failed > 0 && h("p", {}, `A redrive will no longer run ${plural(failed, "dead-lettered or stopped step")}.`),
       note,
     ];
@@ -101,9 +102,12 @@ export const deleteWorkflow = (id, write, signal) =>
     const unfinished = stepCount(workflow.counts, UNFINISHED);
     const loss = unfinished > 0 && `This includes ${plural(unfinished, "unfinished step")}. `;
     const { revision, note } = guard(workflow);
-    const content = [h("p", { class: "danger" }, loss, "Deleting cannot be undone."), note];
+    const content = [
+      h("p", { class: "danger" }, loss, "Deleting cannot be undone. ", isLive(workflow) && SKIPS_CLEANUP),
+      note,
+    ];
     async function act() {
-      await send(write, id, "DELETE", revision);
+      await send(write, id, "DELETE", revision, isLive(workflow));
       goTo(viewUrl("workflows", id.namespace));
     }
     return { label: `Delete ${plural(stepCount(workflow.counts), "step")}`, style: "destructive", content, act };

@@ -10,12 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::iter;
 
-use crate::commands::length_limits::Growth;
 use crate::commands::{
-    Condition, CreatePlan, CreateRequest, Effect, EffectError, EffectTarget, Extend, HeldLease,
-    PlannedEffect, Settle, TargetQueue, Write, WriteContext, WriteForecast, WriteResult, write_id,
+    Condition, CreateRequest, Effect, EffectError, EffectTarget, Extend, HeldLease, PlannedEffect,
+    Settle, Write, WriteContext, WriteForecast, WriteResult, write_id,
 };
-use crate::data::{Demand, Footprint, OtherEffects, State, Tier};
+use crate::data::{OtherEffects, State, Tier};
 use crate::legacy::legacy_conflict_rejection;
 use crate::model::{
     Changed, Feature, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart,
@@ -163,11 +162,11 @@ impl State {
             namespace: &write.namespace,
             namespace_id: known.unwrap_or_else(|| self.next_namespace()),
             held: BTreeSet::new(),
-            other_effects: OtherEffects::default(),
+            other_effects: OtherEffects { creates: write.new_tasks().count(), ..OtherEffects::default() },
             creates_workflow: write
                 .effects
                 .iter()
-                .any(|it| matches!(it, Effect::CreateTask(create) if create.new.is_step())),
+                .any(|it| matches!(it, Effect::CreateTask(create) if create.new.is_step(self.feature_level()))),
         };
         for effect in &write.effects {
             if let EffectTarget::HeldTask { id, finishes } = effect.rule().target() {
@@ -223,9 +222,13 @@ impl State {
         if let Some(error) = first_error {
             return Err(error);
         }
-        self.check_combined_capacity(write, &plans)?;
-        self.check_net_growth(&plans)?;
-        self.check_net_demand(&context, &plans)?;
+        let OtherEffects { held, created, .. } = &context.other_effects;
+        let tier = match held.is_empty() && !created.is_empty() {
+            true => Tier::Producer,
+            false => Tier::Worker,
+        };
+        self.check_limits_together(&write.namespace, &plans, tier)
+            .map_err(WriteFailure::Rejected)?;
         if self.feature_level().has(Feature::TransactionConcurrency) {
             self.check_concurrency(&plans)?;
         }
@@ -266,93 +269,6 @@ impl State {
         }
     }
 
-    /// Checks that all effects fit together. A rejection names the last effect that needs space.
-    fn check_combined_capacity(
-        &self,
-        write: &Write,
-        plans: &[PlannedEffect],
-    ) -> Result<(), WriteFailure> {
-        let mut queues = BTreeSet::new();
-        let (mut records, mut tasks) = (Vec::new(), Footprint::default());
-        let (mut last_record, mut last_task) = (0, 0);
-        for (index, planned) in plans.iter().enumerate() {
-            match planned {
-                PlannedEffect::Record { row, .. } => {
-                    records.push(row);
-                    if !row.removed {
-                        last_record = index;
-                    }
-                }
-                PlannedEffect::Create(plan) => {
-                    if let CreatePlan::New { queue, task, .. } = &**plan {
-                        tasks.tasks += 1;
-                        tasks.payload_bytes += task.payload.len() as u64;
-                        if let TargetQueue::New(_, name) = queue {
-                            queues.insert(name);
-                        }
-                        last_task = index;
-                    }
-                }
-                _ => {}
-            }
-        }
-        tasks.queues = queues.len();
-
-        let capacity = self.check_record_capacity(&write.namespace, &records);
-        capacity.map_err(|rejection| effect_rejected(last_record, rejection))?;
-        if tasks.tasks > 0 {
-            let capacity = self.check_capacity(&write.namespace, &tasks);
-            capacity.map_err(|rejection| effect_rejected(last_task, rejection))?;
-        }
-        Ok(())
-    }
-
-    /// Checks the net effect on each queue against its length limits. A rejection names the queue's last create.
-    fn check_net_growth(&self, plans: &[PlannedEffect]) -> Result<(), WriteFailure> {
-        let mut queues: BTreeMap<_, (Growth, usize)> = BTreeMap::new();
-        for (index, planned) in plans.iter().enumerate() {
-            let growth = match planned {
-                PlannedEffect::Create(plan) => Growth::of_create(self, plan),
-                PlannedEffect::Settle(plan) => Growth::of_settle(self, plan),
-                _ => None,
-            };
-            if let Some((queue, growth)) = growth {
-                let (sum, last_create) = queues.entry(queue).or_default();
-                *sum += growth;
-                if matches!(planned, PlannedEffect::Create(_)) {
-                    *last_create = index;
-                }
-            }
-        }
-        queues.into_iter().try_for_each(|(queue, (growth, index))| {
-            let checked = self.check_queue_limits(queue, growth);
-            checked.map_err(|rejection| effect_rejected(index, rejection))
-        })
-    }
-
-    /// Checks the net effect against the namespace's limits. A rejection names the last effect that needs space.
-    fn check_net_demand(
-        &self,
-        context: &WriteContext<'_>,
-        plans: &[PlannedEffect],
-    ) -> Result<(), WriteFailure> {
-        let (mut sum, mut last) = (Demand::default(), 0);
-        for (index, planned) in plans.iter().enumerate() {
-            let demand = self.demand_of_effect(planned);
-            sum = sum + demand;
-            if demand.memory > 0 || demand.payloads > 0 {
-                last = index;
-            }
-        }
-        let OtherEffects { held, created, .. } = &context.other_effects;
-        let tier = match held.is_empty() && !created.is_empty() {
-            true => Tier::Producer,
-            false => Tier::Worker,
-        };
-        let checked = self.check_space(context.namespace, sum, tier);
-        checked.map_err(|rejection| effect_rejected(last, rejection))
-    }
-
     /// Checks that the tasks resuming after an expired lease fit the queue and group concurrency limits together.
     fn check_concurrency(&self, plans: &[PlannedEffect]) -> Result<(), WriteFailure> {
         // Resuming tasks per queue and per group.
@@ -366,7 +282,7 @@ impl State {
                 continue;
             };
             let (in_queue, in_group) = self.free_slots(row);
-            let of_group = self.group(row.seq).map(|group| (Some(group), in_group));
+            let of_group = row.group().map(|group| (Some(group), in_group));
             let mut limits = iter::once((None, in_queue)).chain(of_group);
             let fits = limits.all(|(group, slots)| {
                 let count = resuming.entry((row.queue, group)).or_default();

@@ -5,6 +5,7 @@ mod effect;
 mod effect_rule;
 mod effects;
 mod execute;
+mod limits;
 mod write;
 
 pub use self::context::*;

@@ -5,7 +5,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use taskstore_proto::v1;
 
-use crate::model::{Carried, LeaseTime, Seq, WallTime, carried};
+use crate::model::{Carried, LeaseTime, WallTime, carried};
 use limits::{DETAILS_OVERHEAD_BYTES, LABEL_OVERHEAD_BYTES};
 
 /// Persisted as a `v1::NewTask` with only these fields, so a new field does not change the hash of tasks that omit it.
@@ -16,7 +16,7 @@ pub struct Details {
     pub(crate) timeout_ms: u64,
     /// The expiration, or `NONE`.
     pub(crate) expires_ms: WallTime,
-    /// The task runs only if all its children complete.
+    /// The task runs only if all its children complete. Only in `legacy_workflows`.
     pub needs_success: bool,
     carried: Carried,
 }
@@ -78,7 +78,6 @@ impl<'de> Deserialize<'de> for Details {
 /// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DetailsRow {
-    pub seq: Seq,
     pub details: Details,
     /// The last progress that a worker reported.
     pub progress: Box<str>,

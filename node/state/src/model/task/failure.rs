@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+use taskstore_proto::v1::Cause;
+
 use crate::model::{Feature, Level};
 
 /// The first character of every code. A worker's error never starts with it.
@@ -15,7 +17,8 @@ pub(crate) const TIMED_OUT: &str = "\0ran too long";
 pub(crate) const LEASE_EXPIRED: &str = "\0lease expired";
 pub(crate) const PAYLOAD_LOST: &str = "\0payload lost";
 pub(crate) const NO_HANDLER: &str = "\0no handler";
-/// The id of the step that failed follows, unless that was deleted.
+pub(crate) const NOT_RELEASED: &str = "\0not released";
+/// The id of the step that failed follows, unless that was deleted. Only `legacy_workflows` stores this.
 pub(crate) const STOPPED: &str = "\0stopped ";
 const TOO_MANY_EXPIRATIONS: &str = "\0leases ran out ";
 
@@ -36,6 +39,7 @@ pub(crate) fn message(error: &str) -> Cow<'_, str> {
         LEASE_EXPIRED => "the lease expired".into(),
         PAYLOAD_LOST => "the payload was lost: it is damaged on the disk of every member".into(),
         NO_HANDLER => "waiting for a worker that has a handler for its kind".into(),
+        NOT_RELEASED => "its producer did not create all of the parent's children in time".into(),
         STOPPED => "the workflow stopped: an earlier step was deleted".into(),
         error if let Some(step) = error.strip_prefix(STOPPED) => {
             format!("the workflow stopped: step {step} did not complete").into()
@@ -44,5 +48,18 @@ pub(crate) fn message(error: &str) -> Cow<'_, str> {
             Some(leases) => format!("abandoned: {leases} leases ran out").into(),
             None => error.into(),
         },
+    }
+}
+
+pub(crate) fn cause(error: &str) -> Cause {
+    match error {
+        EXPIRED => Cause::Expired,
+        TIMED_OUT => Cause::TimedOut,
+        LEASE_EXPIRED => Cause::LeaseExpired,
+        PAYLOAD_LOST => Cause::PayloadLost,
+        NO_HANDLER => Cause::NoHandler,
+        NOT_RELEASED => Cause::NotReleased,
+        error if error.starts_with(TOO_MANY_EXPIRATIONS) => Cause::LeaseExpired,
+        _ => Cause::Unspecified,
     }
 }

@@ -8,7 +8,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use taskstore_proto::v1;
 
-use crate::model::{Carried, Details, Name, TaskId, carried, payload_hash};
+use crate::model::{Carried, Details, Feature, Level, Name, TaskId, When, carried, payload_hash};
 use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -97,7 +97,12 @@ impl Creation {
             details,
             delay_ms: new.delay_ms,
             step: StepOptions {
-                is_cleanup: new.cleanup,
+                when: match (new.cleanup, new.always) {
+                    (true, _) => When::Cleanup,
+                    (false, true) => When::Always,
+                    (false, false) => When::Success,
+                },
+                is_held: new.held,
                 waits_with: (!new.waits_with.is_empty())
                     .then(|| Box::new(TaskId::unchecked(&new.waits_with))),
             },
@@ -110,8 +115,10 @@ impl Creation {
     }
 
     /// Whether the task makes a workflow of its transaction.
-    pub fn is_step(&self) -> bool {
-        self.needs_success() || self.options.step.is_set()
+    pub fn is_step(&self, level: Level) -> bool {
+        self.needs_success()
+            || self.options.step.has_legacy_option()
+            || level.has(Feature::WorkflowRules) && self.options.links.parent.is_some()
     }
 
     fn needs_success(&self) -> bool {
@@ -158,14 +165,16 @@ pub struct TaskOptions {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StepOptions {
-    pub is_cleanup: bool,
+    pub when: When,
+    pub is_held: bool,
     /// Boxed, because few tasks have it.
     pub waits_with: Option<Box<TaskId>>,
 }
 
 impl StepOptions {
-    pub fn is_set(&self) -> bool {
-        *self != StepOptions::default()
+    /// Whether it has an option that feature level 10 knows.
+    pub fn has_legacy_option(&self) -> bool {
+        self.when == When::Cleanup || self.waits_with.is_some()
     }
 }
 

@@ -1,95 +1,82 @@
-//! The stored form of a task's state. A state has several phases, because feature levels store different data
-//! for it.
+//! A task's state, with the data of that state. `format/phase.rs` has its stored form.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::Feature;
 use crate::model::clocks::{DelayTime, LeaseTime, Now, WallTime};
+use crate::model::{Feature, Seq, TaskState};
 
-/// Persisted as postcard: only append variants and fields, here and in the types below.
+/// One variant for each `TaskState`. Persisted as postcard: only append variants, here and in the types below.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     Scheduled,
-    Available,
+    Available(Availability),
     Running(RunningLease),
-    Retryable {
-        due_ms: WallTime,
-    },
+    Retryable(Delay),
     Completed(Completion),
-    /// Discarded without its payload.
     Discarded {
-        finished_ms: WallTime,
-    },
-    // From feature level 2 on:
-    /// Available again after an attempt or a delay. Keeps its original position in the queue.
-    AvailableAgain {
-        since_ms: WallTime,
-    },
-    /// Retryable, with the backoff measured in delay time.
-    Backoff {
-        until_ms: DelayTime,
-    },
-    /// Discarded with its payload, so that it can be retried.
-    DiscardedWithPayload {
         finished_ms: WallTime,
     },
     Cancelled {
         finished_ms: WallTime,
-        has_payload: bool,
+        cause: CancelCause,
     },
-    /// Cancelled because a new task with the same unique key replaced it.
-    Replaced {
-        finished_ms: WallTime,
-    },
-    /// Waiting for its children. From feature level 3 on.
     Pending,
-    // From feature level 5 on:
-    /// Available again, behind all tasks that were available before this wall time.
-    Requeued {
-        since_ms: WallTime,
-    },
-    /// Available since its creation, with a `not_before` in the past.
-    AvailableOverdue,
-    /// Running with a lease duration, in milliseconds, that differs from the task's own.
-    RunningFor(RunningLease, u32),
-    // From feature level 8 on:
-    /// Completed in a queue that keeps payloads as history.
-    CompletedWithPayload(Completion),
-    // From feature level 9 on:
-    /// Like `RunningFor`, but only the worker still has the payload.
-    RunningWithoutPayload(RunningLease, u32),
-    // From feature level 11 on:
-    /// Like `Backoff`, for a crash suspect that a claim had to skip.
-    Isolated {
-        until_ms: DelayTime,
-    },
 }
 
 impl Phase {
-    /// The lease of a running task, and its duration if that differs from the task's own.
-    pub(crate) fn running(&self) -> Option<(&RunningLease, Option<u32>)> {
+    pub fn state(&self) -> TaskState {
         match self {
-            Phase::Running(running) => Some((running, None)),
-            Phase::RunningFor(running, lease_ms)
-            | Phase::RunningWithoutPayload(running, lease_ms) => Some((running, Some(*lease_ms))),
-            _ => None,
+            Phase::Scheduled => TaskState::Scheduled,
+            Phase::Available(_) => TaskState::Available,
+            Phase::Running(_) => TaskState::Running,
+            Phase::Retryable(_) => TaskState::Retryable,
+            Phase::Completed(_) => TaskState::Completed,
+            Phase::Discarded { .. } => TaskState::Discarded,
+            Phase::Cancelled { .. } => TaskState::Cancelled,
+            Phase::Pending => TaskState::Pending,
         }
     }
 
-    /// The phase of a finished task after its payload is evicted.
-    pub(crate) fn without_payload(&self) -> Phase {
-        match *self {
-            Phase::DiscardedWithPayload { finished_ms } => Phase::Discarded { finished_ms },
-            Phase::Cancelled { finished_ms, .. } => Phase::Cancelled {
-                finished_ms,
-                has_payload: false,
-            },
-            Phase::CompletedWithPayload(ref done) => Phase::Completed(done.clone()),
-            ref other => other.clone(),
+    pub(crate) fn running(&self) -> Option<&RunningLease> {
+        match self {
+            Phase::Running(running) => Some(running),
+            _ => None,
         }
     }
+}
+
+/// Decides an available task's position in its queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Availability {
+    /// Since its creation or its `not_before`.
+    First,
+    /// Since its creation, with a `not_before` in the past.
+    Overdue,
+    /// Again since this time, in its original position. Up to feature level 4.
+    InPlace(WallTime),
+    /// Again since this time, behind all tasks that were available before.
+    Requeued(WallTime),
+}
+
+/// What a retryable task waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Delay {
+    /// A backoff at feature level 1, which has no delay clock.
+    WallClock(WallTime),
+    Backoff(DelayTime),
+    /// The task is a crash suspect that a claim had to skip.
+    Isolation(DelayTime),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CancelCause {
+    User,
+    /// By a new task with the same unique key.
+    Replaced,
+    /// This earlier step of its workflow did not complete.
+    FailedStep(Seq),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +85,22 @@ pub struct RunningLease {
     pub holder: Arc<LeaseHolder>,
     /// The task's position in the claim's response.
     pub position: u32,
+    /// The duration that the claim asked for, or 0 for the task's own.
+    pub granted_ms: u32,
+    /// The step was cancelled. The attempt is void, and ends when its worker lets go.
+    pub is_stopping: bool,
+}
+
+impl RunningLease {
+    pub fn new(deadline_ms: LeaseTime, holder: Arc<LeaseHolder>, position: u32) -> RunningLease {
+        RunningLease {
+            deadline_ms,
+            holder,
+            position,
+            granted_ms: 0,
+            is_stopping: false,
+        }
+    }
 }
 
 /// Shared by the tasks of one claim.
@@ -116,33 +119,37 @@ pub struct Completion {
 
 impl Now {
     pub fn available(self) -> Phase {
-        let since_ms = self.wall_time_ms;
-        if self.level.has(Feature::RequeueAtBack) {
-            Phase::Requeued { since_ms }
+        Phase::Available(if self.level.has(Feature::RequeueAtBack) {
+            Availability::Requeued(self.wall_time_ms)
         } else if self.level.has(Feature::AvailableSince) {
-            Phase::AvailableAgain { since_ms }
+            Availability::InPlace(self.wall_time_ms)
         } else {
-            Phase::Available
+            Availability::First
+        })
+    }
+
+    pub fn scheduled(self, not_before_ms: WallTime) -> Phase {
+        match not_before_ms > self.wall_time_ms {
+            true => Phase::Scheduled,
+            false => self.available(),
         }
     }
 
     pub fn retryable(self, wait_ms: u64) -> Phase {
         match (wait_ms, self.level.has(Feature::DelayClock)) {
             (0, _) => self.available(),
-            (_, false) => Phase::Retryable {
-                due_ms: self.wall_time_ms.after(wait_ms),
-            },
-            (_, true) => Phase::Backoff {
-                until_ms: self.delay_time_ms.after(wait_ms),
-            },
+            (_, false) => Phase::Retryable(Delay::WallClock(self.wall_time_ms.after(wait_ms))),
+            (_, true) => Phase::Retryable(Delay::Backoff(self.delay_time_ms.after(wait_ms))),
         }
     }
 
     pub fn discarded(self) -> Phase {
         let finished_ms = self.wall_time_ms;
-        match self.level.has(Feature::Redrive) {
-            false => Phase::Discarded { finished_ms },
-            true => Phase::DiscardedWithPayload { finished_ms },
-        }
+        Phase::Discarded { finished_ms }
+    }
+
+    pub fn cancelled(self, cause: CancelCause) -> Phase {
+        let finished_ms = self.wall_time_ms;
+        Phase::Cancelled { finished_ms, cause }
     }
 }

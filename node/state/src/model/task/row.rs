@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AttemptStart, Feature, Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime,
-    failure,
+    AttemptStart, Availability, CancelCause, Extras, Feature, Now, PayloadFacts, Phase, QueueId,
+    Seq, TaskId, TaskState, WallTime, failure,
 };
 use limits::RESPONSE_ROW_BYTES;
 
@@ -20,12 +20,13 @@ pub struct TaskRow {
     /// The requested earliest start, or `NONE`.
     pub not_before_ms: WallTime,
     pub payload_hash: [u8; 16],
-    /// The cached row hash, so that a change hashes the row only once. A `u128` would add alignment padding.
+    /// The cached hash of the row and its extras, so that a change hashes them only once. A `u128` would add padding.
     pub hash: [u8; 16],
     pub id: TaskId,
     pub texts: Arc<TaskTexts>,
     /// `None` until it differs from the initial history, usually at the first claim.
     pub(crate) history: Option<Box<History>>,
+    pub(crate) extras: Option<Box<Extras>>,
     pub lease_ms: u32,
     pub queue: QueueId,
     pub payload_bytes: u32,
@@ -54,7 +55,7 @@ impl TaskRow {
     pub fn set_history(&mut self, history: History) {
         self.fresh = match history.phase {
             Phase::Scheduled => InitialPhase::Scheduled,
-            Phase::AvailableOverdue => InitialPhase::AvailableOverdue,
+            Phase::Available(Availability::Overdue) => InitialPhase::AvailableOverdue,
             _ => InitialPhase::Available,
         };
         self.history = None;
@@ -68,14 +69,26 @@ impl TaskRow {
         self.set_history(History { phase, ..history });
     }
 
-    /// Corrects the phase after an attempt during which the payload was lost. No other attempt can follow.
-    pub(crate) fn end_without_payload(&mut self, finished_ms: WallTime) {
-        let is_finished = self.finished_ms().is_some();
-        let history = self.history_mut();
-        history.phase = history.phase.without_payload();
-        if !is_finished {
-            history.phase = Phase::Discarded { finished_ms };
-            history.error = Some(failure::PAYLOAD_LOST.into());
+    /// Drops the payload of a task that can never run again, and dead-letters a task that would run without one.
+    pub(crate) fn reconcile_payload(&mut self, now: Now) {
+        let Some(history) = &mut self.history else {
+            return;
+        };
+        match history.phase {
+            Phase::Discarded { .. } if !now.level.has(Feature::Redrive) => {
+                history.has_payload = false
+            }
+            Phase::Cancelled {
+                cause: CancelCause::Replaced,
+                ..
+            } => history.has_payload = false,
+            Phase::Scheduled | Phase::Available(_) | Phase::Retryable(_)
+                if !history.has_payload =>
+            {
+                history.phase = now.discarded();
+                history.error = Some(failure::PAYLOAD_LOST.into());
+            }
+            _ => {}
         }
     }
 
@@ -88,49 +101,36 @@ impl TaskRow {
     }
 
     pub fn state(&self) -> TaskState {
-        match self.history().phase {
-            Phase::Scheduled => TaskState::Scheduled,
-            Phase::Available
-            | Phase::AvailableAgain { .. }
-            | Phase::Requeued { .. }
-            | Phase::AvailableOverdue => TaskState::Available,
-            Phase::Running(_) | Phase::RunningFor(..) | Phase::RunningWithoutPayload(..) => {
-                TaskState::Running
-            }
-            Phase::Retryable { .. } | Phase::Backoff { .. } | Phase::Isolated { .. } => {
-                TaskState::Retryable
-            }
-            Phase::Completed(_) | Phase::CompletedWithPayload(_) => TaskState::Completed,
-            Phase::Discarded { .. } | Phase::DiscardedWithPayload { .. } => TaskState::Discarded,
-            Phase::Cancelled { .. } | Phase::Replaced { .. } => TaskState::Cancelled,
-            Phase::Pending => TaskState::Pending,
-        }
+        self.history().phase.state()
     }
 
     pub fn finished_ms(&self) -> Option<WallTime> {
         match &self.history().phase {
-            Phase::Completed(done) | Phase::CompletedWithPayload(done) => Some(done.finished_ms),
-            Phase::Discarded { finished_ms }
-            | Phase::DiscardedWithPayload { finished_ms }
-            | Phase::Cancelled { finished_ms, .. }
-            | Phase::Replaced { finished_ms } => Some(*finished_ms),
+            Phase::Completed(done) => Some(done.finished_ms),
+            Phase::Discarded { finished_ms } | Phase::Cancelled { finished_ms, .. } => {
+                Some(*finished_ms)
+            }
             _ => None,
         }
     }
 
+    pub(crate) fn cancel_cause(&self) -> Option<CancelCause> {
+        match self.history().phase {
+            Phase::Cancelled { cause, .. } => Some(cause),
+            _ => None,
+        }
+    }
+
+    /// Whether the task runs an attempt that a cancel has made void.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.history()
+            .phase
+            .running()
+            .is_some_and(|it| it.is_stopping)
+    }
+
     pub fn payload(&self) -> Option<PayloadFacts> {
-        let is_gone = matches!(
-            self.history().phase,
-            Phase::Completed(_)
-                | Phase::RunningWithoutPayload(..)
-                | Phase::Discarded { .. }
-                | Phase::Replaced { .. }
-                | Phase::Cancelled {
-                    has_payload: false,
-                    ..
-                }
-        );
-        (!is_gone).then_some(PayloadFacts {
+        self.history().has_payload.then_some(PayloadFacts {
             seq: self.seq.0,
             bytes: self.payload_bytes as usize,
             hash: self.payload_hash,
@@ -151,9 +151,9 @@ impl TaskRow {
         };
         let since_ms = match self.history().phase {
             // The task may have been run before its `not_before`.
-            Phase::AvailableAgain { since_ms } => first_ms.min(since_ms),
-            Phase::Requeued { since_ms } => since_ms,
-            Phase::AvailableOverdue => self.created_ms,
+            Phase::Available(Availability::InPlace(since_ms)) => first_ms.min(since_ms),
+            Phase::Available(Availability::Requeued(since_ms)) => since_ms,
+            Phase::Available(Availability::Overdue) => self.created_ms,
             _ => first_ms,
         };
         DispatchOrder {
@@ -166,7 +166,9 @@ impl TaskRow {
     /// The wall time since which an available task has been claimable.
     pub fn available_since_ms(&self) -> WallTime {
         match self.history().phase {
-            Phase::AvailableAgain { since_ms } | Phase::Requeued { since_ms } => since_ms,
+            Phase::Available(
+                Availability::InPlace(since_ms) | Availability::Requeued(since_ms),
+            ) => since_ms,
             _ => self.created_ms.max(self.not_before_ms),
         }
     }
@@ -186,7 +188,7 @@ impl TaskRow {
     pub fn result_bytes(&self) -> u64 {
         let history = self.history();
         let result = match &history.phase {
-            Phase::Completed(done) | Phase::CompletedWithPayload(done) => done.result.len(),
+            Phase::Completed(done) => done.result.len(),
             _ => 0,
         };
         (result + history.error.as_ref().map_or(0, |text| text.len())) as u64
@@ -203,9 +205,9 @@ pub struct TaskTexts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct History {
     pub phase: Phase,
-    /// Failed attempts.
-    pub failures: u32,
-    /// Stops at its maximum, which only an SQS message can reach.
+    pub has_payload: bool,
+    /// Failed attempts. This count and the next stop at their maximum, which only an SQS message can reach.
+    pub failures: u16,
     pub lease_expirations: u16,
     /// How many of them came before the task's latest progress.
     pub excused_expirations: u16,
@@ -257,9 +259,20 @@ impl History {
         }
     }
 
+    /// Gives a finished task all its attempts again.
+    pub(crate) fn reset_attempts(&mut self, revision: u64) {
+        (
+            self.failures,
+            self.lease_expirations,
+            self.excused_expirations,
+        ) = (0, 0, 0);
+        self.end_lease(revision);
+    }
+
     const fn fresh(phase: Phase) -> History {
         History {
             phase,
+            has_payload: true,
             failures: 0,
             lease_expirations: 0,
             excused_expirations: 0,
@@ -317,8 +330,12 @@ impl InitialPhase {
     const fn history(self) -> &'static History {
         match self {
             InitialPhase::Scheduled => const { &History::fresh(Phase::Scheduled) },
-            InitialPhase::Available => const { &History::fresh(Phase::Available) },
-            InitialPhase::AvailableOverdue => const { &History::fresh(Phase::AvailableOverdue) },
+            InitialPhase::Available => {
+                const { &History::fresh(Phase::Available(Availability::First)) }
+            }
+            InitialPhase::AvailableOverdue => {
+                const { &History::fresh(Phase::Available(Availability::Overdue)) }
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{TaskRow, TaskState};
+use super::{Phase, TaskRow};
 
 /// The state of the store that an action was decided on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ impl TaskRow {
     pub fn has_changed_since(&self, seen: Option<Seen>) -> bool {
         seen.is_some_and(|seen| {
             let is_same_attempt =
-                self.state() == TaskState::Running && self.history().token <= seen.lease_token;
+                matches!(&self.history().phase, Phase::Running(lease) if !lease.is_stopping) && self.history().token <= seen.lease_token;
             self.revision > seen.revision && !is_same_attempt
         })
     }

@@ -8,17 +8,14 @@ use taskstore_proto::v1;
 /// The state of a task.
 ///
 /// ```text
-/// create ─▶ scheduled ─due─▶ available ─claim─▶ running ─complete─▶ completed
-///                               ▲  ▲   ▲          │ │ │
-///                               │  │   └─release──┘ │ └─fail, attempts left─▶ retryable ─due─┐
-///                               │  └──lease expired─┤                                        │
-///                               │                   └─out of attempts, discard─▶ discarded   │
-///                               └────────────────────────────────────────────────────────────┘
+/// create ─▶ pending ─▶ scheduled ─▶ available ─claim─▶ running ─complete─▶ completed
+///           children   delay          ▲   ▲              │ │
+///                                     │   └───release────┘ ├─fail, lease expired─▶ retryable ─due─┐
+///                                     │                    └─out of attempts─▶ discarded ─retry─┐ │
+///                                     └─────────────────────────────────────────────────────────┴─┘
 /// ```
 ///
-/// `Discarded` is the dead-letter state. From feature level 2 on, a task whose lease expires becomes retryable first,
-/// any unfinished task can be cancelled, and a discarded or cancelled task can be retried. From level 3 on, a parent is
-/// pending until its children finish.
+/// `Discarded` is the dead-letter state. Any task that has not completed can be cancelled, and then retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TaskState {
     Scheduled,

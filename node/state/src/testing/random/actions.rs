@@ -28,6 +28,7 @@ impl Draw<'_> {
             Action::Prune, usize::from(self.is_at(Feature::NeededResults)) => Action::Prune,
             Action::Purge, usize::from(self.is_at(Feature::WorkflowActions)) => Action::Purge,
             Action::RunUnexpired, usize::from(self.is_at(Feature::SkipExpired)) => Action::RunUnexpired,
+            Action::ForceDelete, usize::from(self.is_at(Feature::WorkflowRules)) => Action::ForceDelete,
         });
         let is_guarded = may_search && self.is_at(Feature::GuardedActions) && self.percent(25);
         let recent = || Seen {

@@ -47,7 +47,12 @@ impl Draw<'_> {
         let has_details = self.is_at(Feature::TaskDetails);
         let if_details = |text: &str| String::from(if has_details { text } else { "" });
         let fewest_attempts = u32::from(!self.is_at(Feature::DefaultAttemptsInApply));
+        let cleanup = !needs_success && self.option(FanOut, &[false, true]);
+        let has_rules = self.is_at(Feature::WorkflowRules);
+        let parent = parent.filter(|it| *it != id).unwrap_or_default();
         v1::NewTask {
+            always: has_rules && !cleanup && !needs_success && self.option(Parents, &[false, true]),
+            held: has_rules && !parent.is_empty() && not_before_ms > now_ms && self.coin(),
             kind: self.option(Searches, &["", "k"]).into(),
             payload: self.one_of(&["xy", "xy", "xy", "xy", "xyz", ""]).into(),
             content_type: self.option(Searches, &["", "text/plain"]).into(),
@@ -60,7 +65,7 @@ impl Draw<'_> {
             unique_running: has_key(),
             replace: has_key(),
             group: self.group().into(),
-            parent: parent.filter(|it| *it != id).unwrap_or_default(),
+            parent,
             labels: self.labels(),
             timeout_ms: self.option(Timeouts, &[0, 0, 600, 1_800]),
             expires_ms: if expires_ms < not_before_ms {
@@ -69,7 +74,7 @@ impl Draw<'_> {
                 expires_ms
             },
             needs_success,
-            cleanup: !needs_success && self.option(FanOut, &[false, true]),
+            cleanup,
             waits_with: String::new(),
             traceparent: if_details(self.option(Searches, &["", "00-1-2-01"])),
             tracestate: if_details(self.option(Searches, &["", "a=b"])),
@@ -147,12 +152,14 @@ impl Draw<'_> {
             let named = self.any(owners().filter(|it| may_share && !has_children(&it.id)));
             let named = named.filter(|_| self.percent(70));
             let cleanup = self.option(FanOut, &[false, false, true]);
+            let needs_success = !cleanup && self.percent(85);
             steps.push(v1::NewTask {
                 id: format!("w{}-{step}", self.unique),
                 parent: parent.into(),
                 waits_with: named.map(|it| it.id.clone()).unwrap_or_default(),
                 cleanup,
-                needs_success: !cleanup && self.percent(85),
+                needs_success,
+                always: !cleanup && !needs_success && self.is_at(Feature::WorkflowRules),
                 ..self.unlinked_message()
             });
         }
@@ -166,6 +173,7 @@ impl Draw<'_> {
             unique_running: false,
             replace: false,
             parent: String::new(),
+            held: false,
             ..self.message(&[])
         }
     }

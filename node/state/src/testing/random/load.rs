@@ -66,6 +66,8 @@ impl Load {
             topics: topics.with(&[Topic::Budgets]),
             home: "ns",
         };
+        // A product often needs a large text first, and many commands for it later.
+        let first_repeated = choices.coin().then(|| choices.below(PHASES_MAX));
         let mut world = World::at_level(check.level, check.limits);
         let phases = (0..PHASES_MAX).map(|number| {
             let growth = choices.weighted(&[
@@ -87,8 +89,8 @@ impl Load {
                 lease_time_ms: world.lease_time_ms,
                 wall_time_ms: world.wall_time_ms,
                 growth,
-                repeats_all: choices.percent(30),
-                inflates: choices.coin(),
+                repeats_all: first_repeated.map_or(choices.percent(30), |first| number >= first),
+                inflates: first_repeated.is_some() || choices.coin(),
                 commands,
             }
         });

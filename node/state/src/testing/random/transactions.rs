@@ -49,7 +49,8 @@ impl Draw<'_> {
             false => Vec::new(),
         };
         let mut created = Vec::new();
-        let effects = self.some(5, || self.effect(&mut created));
+        // A transaction with several random effects is usually rejected.
+        let effects = self.some(self.one_of(&[1, 5]), || self.effect(&mut created));
         let mut write = self.new_write(conditions, effects);
         write.waits = self.percent(10);
         if self.percent(15) {

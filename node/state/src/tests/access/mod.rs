@@ -229,14 +229,22 @@ fn a_child_requires_create_on_the_queue_of_its_parent() {
         };
         with_options(task(child), (None, links))
     };
-    let create = create_of("mail", vec![child("c1", "p"), child("c2", "q")]);
-    match world.one(called("web", Command::CreateTasks(create))) {
-        Outcome::Created(results) => {
-            assert_eq!(results[0], Err(Rejection::TaskNotFound { id: id("p") }));
-            assert!(results[1].is_ok(), "{results:?}");
-        }
-        other => panic!("{other:?}"),
-    }
+    let mut create = |child| {
+        world.one(called(
+            "web",
+            Command::CreateTasks(create_of("mail", vec![child])),
+        ))
+    };
+    let rejection = Rejection::TaskNotFound { id: id("p") };
+    assert_eq!(
+        create(child("c1", "p")),
+        Outcome::BatchRejected { at: 0, rejection }
+    );
+    let allowed = create(child("c2", "q"));
+    assert!(
+        matches!(&allowed, Outcome::Created(it) if it[0].is_ok()),
+        "{allowed:?}"
+    );
     world.check();
 }
 

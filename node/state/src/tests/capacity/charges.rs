@@ -120,14 +120,14 @@ fn charges_cover_the_allocated_memory_without_much_waste() {
 /// Leaves out the task itself, whose reserve would hide a charge that is too low.
 #[test]
 fn the_charge_of_a_step_covers_what_it_adds_to_a_task() {
-    let task = measure(|mut client, at| client.create(uuid(at)).unwrap());
+    let task =
+        measure(|mut client, at| client.create_all(vec![uuid(at), uuid(ROWS + at)]).unwrap());
     let step = measure(|mut client, at| {
-        client
-            .create(v1::NewTask {
-                waits_with: uuid(0).id,
-                ..uuid(at)
-            })
-            .unwrap()
+        let child = v1::NewTask {
+            parent: uuid(at).id,
+            ..uuid(ROWS + at)
+        };
+        client.create_all(vec![uuid(at), child]).unwrap()
     });
     let added = (step.0 - task.0, step.1 - task.1);
     println!("{added:?}");

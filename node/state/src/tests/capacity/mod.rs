@@ -8,7 +8,6 @@ mod kept_payloads;
 mod rejections;
 mod survey;
 mod workers;
-pub mod workflows;
 
 use taskstore_proto::v1;
 
@@ -19,7 +18,7 @@ use crate::testing::records::{put, write};
 
 pub const BUDGET: u64 = 1 << 20;
 
-fn quota(pattern: &str, memory_bytes: u64) -> Command {
+pub fn quota(pattern: &str, memory_bytes: u64) -> Command {
     let quota = v1::Quota {
         namespaces: vec![pattern.into()],
         memory_bytes,
@@ -44,7 +43,7 @@ pub fn result_of(bytes: usize) -> SettleAction {
     }
 }
 
-fn failure_of(bytes: usize, discard: bool) -> SettleAction {
+pub fn failure_of(bytes: usize, discard: bool) -> SettleAction {
     SettleAction::Fail {
         error: "é".repeat(bytes / 2),
         retry_after_ms: Some(3_600_000),
@@ -53,7 +52,7 @@ fn failure_of(bytes: usize, discard: bool) -> SettleAction {
 }
 
 #[track_caller]
-fn shortage(rejection: Rejection) -> Shortage {
+pub fn shortage(rejection: Rejection) -> Shortage {
     match rejection {
         Rejection::NoSpace(shortage) => *shortage,
         other => panic!("{other:?}"),
@@ -62,7 +61,7 @@ fn shortage(rejection: Rejection) -> Shortage {
 
 /// Requests in one namespace and queue.
 pub struct Client<'a> {
-    world: &'a mut World,
+    pub world: &'a mut World,
     namespace: Name,
     queue: Name,
 }
@@ -82,7 +81,7 @@ impl World {
 }
 
 impl Client<'_> {
-    fn in_queue(self, queue: &str) -> Self {
+    pub fn in_queue(self, queue: &str) -> Self {
         Client {
             queue: name(queue),
             ..self
@@ -90,7 +89,7 @@ impl Client<'_> {
     }
 
     /// A task without an id gets a new one.
-    fn create_all(&mut self, tasks: Vec<v1::NewTask>) -> Result<(), Rejection> {
+    pub fn create_all(&mut self, tasks: Vec<v1::NewTask>) -> Result<(), Rejection> {
         let tasks = tasks.into_iter().map(|mut task| {
             if task.id.is_empty() {
                 task.id = format!("t{}", self.world.index);
@@ -122,7 +121,7 @@ impl Client<'_> {
         )
     }
 
-    fn claim(&mut self, max_tasks: u32) -> Vec<Lease> {
+    pub fn claim(&mut self, max_tasks: u32) -> Vec<Lease> {
         let claim = Claim {
             namespace: self.namespace.clone(),
             lease_ms: 3_600_000,
@@ -143,7 +142,7 @@ impl Client<'_> {
         tasks.into_iter().map(lease).collect()
     }
 
-    fn settle(&mut self, lease: &Lease, action: SettleAction) -> Result<(), Rejection> {
+    pub fn settle(&mut self, lease: &Lease, action: SettleAction) -> Result<(), Rejection> {
         let lease = lease.clone();
         match self
             .world
@@ -181,7 +180,7 @@ impl Client<'_> {
             .map_err(|rejected| rejected.rejection)
     }
 
-    fn write(&mut self, effects: Vec<Effect>) -> Result<WriteResult, Rejection> {
+    pub fn write(&mut self, effects: Vec<Effect>) -> Result<WriteResult, Rejection> {
         self.send(&self.world.index.to_string(), effects)
     }
 
@@ -189,7 +188,7 @@ impl Client<'_> {
         Some(self.world.state.get(&self.namespace, id)?.task)
     }
 
-    fn listed(&self) -> v1::ListedNamespace {
+    pub fn listed(&self) -> v1::ListedNamespace {
         self.world
             .state
             .list_namespaces(None, self.namespace.as_str(), 1)

@@ -140,7 +140,7 @@ fn a_full_namespace_accepts_what_adds_nothing() {
 }
 
 #[test]
-fn an_awaited_result_that_does_not_fit_is_rejected_until_the_parent_finishes() {
+fn a_result_that_does_not_fit_is_rejected_but_a_cancel_still_ends_the_workflow() {
     let mut world = world();
     let mut client = world.client("ns");
     let child = |number| v1::NewTask {
@@ -171,10 +171,12 @@ fn an_awaited_result_that_does_not_fit_is_rejected_until_the_parent_finishes() {
     assert!(full.used_bytes + 65_536 > full.limit_bytes / 16 * 17);
 
     client.world.act("parent", Action::Cancel).unwrap();
-    assert!(client.listed().history_bytes > BUDGET / 2);
-    client.world.one(quota("ns", BUDGET / 2));
-    shortage(client.world.act("parent", Action::Run).unwrap_err());
-    client.settle(&leases[19], result_of(65_536)).unwrap();
+    leases
+        .iter()
+        .for_each(|lease| _ = client.settle(lease, result_of(65_536)));
+    assert_eq!(client.world.state_of("parent"), Some(TaskState::Cancelled));
+    client.world.act("parent", Action::Delete).unwrap();
+    assert_eq!(world.state.task_rows(), 0);
     world.check();
 }
 

@@ -3,7 +3,7 @@
 use taskstore_proto::v1;
 
 use super::loads::{batch, chain, child, cleanup, many, replacing, step};
-use crate::commands::{Command, Effect, ExtendLease, TooHeavy};
+use crate::commands::{Command, Effect, ExtendLease, Outcome, TooHeavy};
 use crate::model::{Level, Limits, Rejection, TaskState};
 use crate::testing::records::{acquire, add, held, put, write};
 use crate::testing::*;
@@ -41,7 +41,7 @@ fn a_claim_id_may_hold_no_more_than_one_claim_returns() {
 }
 
 #[test]
-fn a_batch_may_replace_a_step_often_once_the_upgrade_is_finalized() {
+fn a_batch_may_not_replace_a_step_often() {
     let mut world = unfinalized();
     let (steps, first) = chain(3, step, "");
     world.one(batch(
@@ -54,10 +54,12 @@ fn a_batch_may_replace_a_step_often_once_the_upgrade_is_finalized() {
 
     finalize(&mut world);
     assert_eq!(world.state.weigh(&new(1_000)), Ok(0));
-    let before = world.get("s0").unwrap();
-    world.one(new(1_000));
-    assert_eq!(world.get("s0").unwrap(), before);
-    assert_eq!(world.state_of("new999"), Some(TaskState::Available));
+    let outcome = world.one(new(1_000));
+    assert!(
+        matches!(outcome, Outcome::BatchRejected { at: 1, .. }),
+        "{outcome:?}"
+    );
+    assert_eq!(world.state_of("old0"), Some(TaskState::Available));
     world.check();
 }
 

@@ -1,7 +1,6 @@
 //! The encodings that feature level 10 added.
 
 use super::*;
-use crate::format::Row;
 use crate::model::OidcProvider;
 
 pub fn encodings(golden: &mut Golden) {
@@ -23,7 +22,7 @@ fn workflow_rows(golden: &mut Golden) {
     });
     world.one(Command::CreateTasks(create_of("q", steps.into())));
     for row in world.state.tables().rows() {
-        if let Row::Workflow(_) = row {
+        if let Row::LegacyWorkflow(..) = row {
             let bytes = postcard::to_vec(&row).expect("plain values");
             golden.line("10/row/workflow", bytes);
         }

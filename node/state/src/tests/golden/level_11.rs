@@ -8,6 +8,7 @@ use crate::tests::schedules;
 pub fn encodings(golden: &mut Golden) {
     updates(golden);
     schedule_changes(golden);
+    workflows(golden);
     let run = action_of(Target::Ids(vec![id("t1")]), Action::RunUnexpired);
     golden.line("11/command/run-unexpired", Command::Act(run));
     let guarded = TaskAction {
@@ -28,9 +29,7 @@ pub fn encodings(golden: &mut Golden) {
     };
     let create = create_of("q", vec![creation("t1", delayed)]);
     golden.line("11/command/create", Command::CreateTasks(create));
-    let mut isolated = row(Phase::Isolated {
-        until_ms: DelayTime(3),
-    });
+    let mut isolated = row(Phase::Retryable(Delay::Isolation(DelayTime(3))));
     isolated.history_mut().excused_expirations = 2;
     golden.line(
         "11/row/task",
@@ -81,4 +80,51 @@ fn schedule_changes(golden: &mut Golden) {
         next_ms: 7,
     };
     golden.line("11/command/resume", Command::Schedule(resume));
+}
+
+/// A cleanup step that is pending behind a stopping step and a held one.
+fn workflows(golden: &mut Golden) {
+    let mut world = World::new();
+    let steps = [("last", ""), ("first", "last"), ("held", "last")].map(|(id, parent)| {
+        let fields = v1::NewTask {
+            parent: parent.into(),
+            cleanup: id == "last",
+            always: id == "first",
+            held: id == "held",
+            not_before_ms: u64::from(id == "held") * (START_MS + 1),
+            ..Default::default()
+        };
+        creation(id, fields)
+    });
+    world.one(Command::CreateTasks(create_of("q", steps.into())));
+    world.claim(claim_of(&["q"], "c", 1));
+    world.act("first", Action::Cancel).unwrap();
+    for row in world.state.tables().rows() {
+        match &row {
+            Row::Task(task) if task.is_stopping() => {
+                golden.bytes("11/row/stopping", &untagged(row))
+            }
+            Row::Step(..) => golden.bytes(
+                "11/row/step",
+                &postcard::to_vec(&row).expect("plain values"),
+            ),
+            _ => {}
+        }
+    }
+    let delete = action_of(Target::Ids(vec![id("t1")]), Action::ForceDelete);
+    golden.line("11/command/force-delete", Command::Act(delete));
+    let rejections = [
+        Rejection::LeaseCancelled { id: id("t1") },
+        Rejection::StepFinal { id: id("t1") },
+        Rejection::CancelledLater { id: id("t1") },
+        Rejection::WorkflowLive { id: id("t1") },
+        Rejection::QueueHasSteps {
+            queue: name("q"),
+            steps: 2,
+        },
+    ];
+    golden.line(
+        "11/outcome/batch-rejected",
+        rejections.map(|rejection| Outcome::BatchRejected { at: 1, rejection }),
+    );
 }

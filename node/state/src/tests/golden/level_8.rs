@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::commands::SettingsChange;
-use crate::format::Row;
 
 pub fn encodings(golden: &mut Golden) {
     let configure = Command::ConfigureQueue(ConfigureQueue {
@@ -51,7 +50,7 @@ pub fn encodings(golden: &mut Golden) {
     for row in world.state.tables().rows() {
         let what = match &row {
             Row::Task(task) if task.state() == TaskState::Completed => "task-with-payload",
-            Row::Details(_) => "details",
+            Row::Details(..) => "details",
             Row::GroupWindow(_) => "group-window",
             Row::StartedErrors(..) => "started-errors",
             _ => continue,

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::commands::{BulkProgress, GroupChange, SettingsChange};
-use crate::format::Row;
 use crate::model::{Counted, OidcProvider, Part, Pause, Unhandled};
 
 pub fn encodings(golden: &mut Golden) {
@@ -12,7 +11,7 @@ pub fn encodings(golden: &mut Golden) {
     for row in world.state.tables().rows() {
         let what = match &row {
             Row::Task(task) if task.payload().is_none() => "task-without-payload",
-            Row::Step(step) if step.is_cleanup => "step",
+            Row::LegacyStep(_, step) if step.is_cleanup => "step",
             Row::Group(_) => "group",
             _ => continue,
         };

@@ -4,7 +4,7 @@ use super::outcome::{Creation, Reason};
 use super::{Model, Task};
 use crate::commands::{Effect, Lease, Settle, Write};
 use crate::model::TaskState::*;
-use crate::model::{LogPosition, Name, NewTask, QueueLimit, TaskOptions};
+use crate::model::{LogPosition, Name, NewTask, QueueLimit, TaskOptions, When};
 
 impl Model {
     pub(super) fn create(
@@ -200,12 +200,12 @@ impl Model {
             is_stopped: false,
             has_lost_child: false,
             had_children: false,
-            passes_on: options.step.is_cleanup,
+            passes_on: options.step.when == When::Cleanup,
             waits_with,
-            is_cleanup: options.step.is_cleanup,
+            is_cleanup: options.step.when == When::Cleanup,
             is_cut: false,
             workflow: None,
-            is_marked: options.step.is_set(),
+            is_marked: options.step.has_legacy_option(),
             timeout_ms: details.timeout_ms,
             expires: details.expires_ms.0,
             state: if is_scheduled { Scheduled } else { Available },

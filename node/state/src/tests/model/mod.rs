@@ -335,7 +335,7 @@ impl Model {
         match (action, task.state) {
             (Action::Prune, _) if self.is_spared(&task) => {}
             (Action::Purge, _) if self.is_spared(&task) && self.has_running_workflow(&task) => {}
-            (Action::Delete | Action::Prune | Action::Purge, state) => {
+            (Action::Delete | Action::Prune | Action::Purge | Action::ForceDelete, state) => {
                 self.remove(at);
                 self.propagate();
                 return Ok(state);

@@ -13,7 +13,8 @@ use crate::model::{Level, Limits, LogPosition, TaskState};
 use crate::testing::random::Topic::{self, *};
 use crate::testing::random::{Choices, Generator, QUEUES, Topics};
 use crate::testing::{
-    World, action_of, budgets, configure_of, create_of, creation, id, name, reload,
+    LEGACY_WORKFLOWS, World, action_of, budgets, configure_of, create_of, creation, id, name,
+    reload,
 };
 use crate::tests::history::{Checked, History, check};
 
@@ -23,8 +24,8 @@ const PLAIN: &[Topic] = &[Priorities, Delays, Extends, StaleLeases, ClockJumps, 
 /// What it also knows at the latest level.
 #[rustfmt::skip]
 const FEATURED: &[Topic] = &[
-    BulkActions, Groups, Parents, Concurrency, RateLimits, Pauses, Crashes, Fifo, Timeouts, Expiration, Successors,
-    LengthLimits, Workflows, GroupRateLimits, FanOut, GroupOverrides,
+    BulkActions, Groups, Concurrency, RateLimits, Pauses, Crashes, Fifo, Timeouts, Expiration, Successors,
+    LengthLimits, GroupRateLimits, GroupOverrides,
 ];
 
 /// Some of the topics that the model knows at the latest level, and the required ones.
@@ -33,12 +34,7 @@ pub(super) fn featured(choices: &Choices, required: &[Topic]) -> Topics {
     let topics = [(); 2].map(|()| Topics::random(choices));
     let is_chosen = |it: &&Topic| topics.iter().any(|all| all.has(**it));
     let known = PLAIN.iter().chain(FEATURED).filter(is_chosen);
-    let topics: Topics = known.chain(required).copied().collect();
-    // It does not know which of several full queues rejects a transaction.
-    match topics.has(FanOut) {
-        true => topics.without(&[LengthLimits]),
-        false => topics,
-    }
+    known.chain(required).copied().collect()
 }
 
 #[test]
@@ -57,24 +53,26 @@ fn plain_tasks_match_the_model_at_every_feature_level() {
 fn all_queue_features_together_match_the_model() {
     check("all_queue_features", 400, 60, |history| {
         let start = history.start();
-        let topics = featured(&start, &[Groups]).without(&[FanOut]);
+        let topics = featured(&start, &[Groups]);
         let topics = topics.with(&[start.one_of(&[LengthLimits, Fifo, Concurrency])]);
         run(history, &start, Level::LATEST, topics)
     });
 }
 
+/// `business` checks the workflows of later levels.
 #[test]
 #[ignore = "slow"]
-fn workflows_match_the_model() {
-    check("workflows_match", 400, 60, |history| {
+fn legacy_workflows_match_the_model() {
+    check("legacy_workflows_match", 400, 60, |history| {
         let start = history.start();
-        let topics = Topics::random(&start).only(&[PLAIN, FEATURED].concat());
+        let topics = Topics::random(&start).only(&[PLAIN, FEATURED, &[Parents]].concat());
         let topics = topics.with(&[Workflows, FanOut, Actions, BulkActions]);
+        // It does not know which of several full queues rejects a transaction.
         run(
             history,
             &start,
-            Level::LATEST,
-            topics.without(&[LengthLimits]),
+            LEGACY_WORKFLOWS,
+            topics.without(&[LengthLimits, Upgrades]),
         )
     });
 }
@@ -96,7 +94,7 @@ fn a_parent_that_a_replacement_would_stop_makes_no_room_in_a_full_queue() {
         max_bytes: 2,
         ..Default::default()
     };
-    let mut pair = Pair::new();
+    let mut pair = Pair::with_budgets(LEGACY_WORKFLOWS);
     let configure = Command::ConfigureQueue(configure_of(QUEUES[0], full));
     pair.apply(vec![configure]).unwrap();
     pair.apply(create(vec![task("p", ""), task("c", "p")]))
@@ -125,7 +123,7 @@ fn the_branches_before_a_deleted_last_step_are_cancelled_separately() {
         step("charge", "ship"),
     ];
     let act = |target, action| vec![Command::Act(action_of(target, action))];
-    let mut pair = Pair::new();
+    let mut pair = Pair::with_budgets(LEGACY_WORKFLOWS);
     pair.apply(vec![Command::CreateTasks(create_of(QUEUES[0], steps))])
         .unwrap();
     pair.apply(act(Target::Ids(vec![id("order")]), Action::Delete))
@@ -156,8 +154,8 @@ fn a_drain_and_a_seal_match_the_model() {
 
 fn run(history: &History, start: &Choices, level: Level, topics: Topics) -> Checked {
     let generator = Generator { topics, home: "ns" };
-    let mut pair = match level == Level::LATEST && start.percent(60) {
-        true => Pair::new(),
+    let mut pair = match level >= Level::FIRST_SERVED && start.percent(60) {
+        true => Pair::with_budgets(level),
         false => Pair::without_budgets(level, start.one_of(&[18, 24, 40])),
     };
     pair.is_verbose = history.is_verbose;
@@ -178,9 +176,9 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    /// A new store, whose budgets no history reaches.
-    pub fn new() -> Pair {
-        let mut pair = Pair::without_budgets(Level::LATEST, u64::MAX);
+    /// No history reaches them.
+    pub fn with_budgets(level: Level) -> Pair {
+        let mut pair = Pair::without_budgets(level, u64::MAX);
         pair.world.one(budgets(1 << 30, 1 << 30));
         pair
     }

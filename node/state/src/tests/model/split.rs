@@ -25,7 +25,7 @@ const PATTERNS: [&str; 5] = ["ns", "n*", "eu-1", "eu-2", "eu-*"];
 fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
     check("each_side_of_a_split", 300, 60, |history| {
         let topics = featured(&history.start(), &[]);
-        let mut pair = Pair::new();
+        let mut pair = Pair::with_budgets(crate::model::Level::LATEST);
         pair.is_verbose = history.is_verbose;
         pair.apply(vec![takeover::allow("u")])?;
         for choices in history.entries() {
@@ -185,13 +185,15 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         Row::Turn(row) => has_queue(row.queue),
         Row::GroupWindow(row) => has_queue(row.queue),
         Row::Group(row) => has_queue(row.queue),
-        Row::Key(row) => has_task(row.seq),
-        Row::Links(row) => has_task(row.seq),
-        Row::Parent(row) => has_task(row.seq),
-        Row::Workflow(row) => has_task(row.seq),
-        Row::Step(row) => has_task(row.seq),
-        Row::Errors(row) | Row::StartedErrors(row, _) => has_task(row.seq),
-        Row::Details(row) => has_task(row.seq),
+        Row::Key(seq, _)
+        | Row::Links { seq, .. }
+        | Row::LegacyChildren(seq, _)
+        | Row::LegacyWorkflow(seq, _)
+        | Row::LegacyStep(seq, _)
+        | Row::Step(seq, _)
+        | Row::Errors(seq, _)
+        | Row::StartedErrors(seq, ..)
+        | Row::Details(seq, _) => has_task(*seq),
         Row::Write(_)
         | Row::NamespaceWrite(..)
         | Row::Capacity(_)

@@ -11,6 +11,7 @@ mod queues;
 mod records;
 mod tasks;
 mod upgrades;
+mod workflows;
 
 fn at(level: u32) -> World {
     World::at_level(level, Limits::default())

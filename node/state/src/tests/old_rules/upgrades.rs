@@ -46,7 +46,7 @@ fn no_error_history_is_stored_below_its_feature_level() {
     for error in ["first", "second"] {
         end(&mut world, "a", failure(error));
     }
-    assert!(world.state.tables().errors.is_empty());
+    assert_eq!(world.state.index.errors_bytes, 0);
     world.apply(vec![Command::SetLevel(Level(4))]);
     assert!(errors(&world, "a").is_empty());
     end(&mut world, "a", failure("third"));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::commands::{Effect, GroupChange, ScheduleChange, SettingsChange};
 use crate::format::{Row, Tables};
-use crate::model::{Caller, Evicted, Pause, Phase, TaskRow, failure};
+use crate::model::{Caller, Delay, Evicted, Pause, Phase, TaskRow, failure};
 
 const LEVEL_7: &[&str] = &[
     "memory limited by store",
@@ -274,7 +274,7 @@ impl Seen {
             }
             _ => {}
         }
-        let is_isolated = matches!(new.history().phase, Phase::Isolated { .. });
+        let is_isolated = matches!(new.history().phase, Phase::Retryable(Delay::Isolation(_)));
         self.add_if(is_isolated, "isolated suspect");
         let unhandled = new.history().unhandled();
         if states.0 != states.1 && unhandled.waited_s > 0 {
@@ -284,7 +284,7 @@ impl Seen {
                 "expiration of an unhandled task",
             );
         }
-        if let Phase::RunningWithoutPayload(..) = old.history().phase {
+        if old.state() == TaskState::Running && old.payload().is_none() {
             self.add(&format!("{:?} without a payload", states.1));
         }
         let is_kept =
@@ -295,8 +295,12 @@ impl Seen {
 
     fn steps(&mut self, before: &Tables, state: &State) {
         for task in state.tables().tasks.values() {
-            let is_last = state.workflow_of(task.seq) == Some(task.seq);
-            let is_unlinked = state.parent(task.seq).is_none() && !state.is_last_step(task.seq);
+            let Some(link) = task.legacy_link() else {
+                continue;
+            };
+            let is_last = link.workflow == Some(task.seq);
+            let is_unlinked =
+                link.parent.and_then(|it| state.row(it)).is_none() && !state.is_last_step(task.seq);
             self.add_if(is_unlinked, "step without a link to its workflow");
             if state.is_kept(task) {
                 let is_completed = task.state() == TaskState::Completed;
@@ -308,10 +312,14 @@ impl Seen {
                 );
             }
             self.add_if(
-                task.is_stopped() && state.is_cleanup(task.seq),
+                task.is_stopped() && link.step.is_some_and(|it| it.is_cleanup),
                 "stop of a cleanup branch",
             );
-            let (Some(old), Some(new)) = (before.steps.get(&task.seq), state.step(task.seq)) else {
+            let old = before
+                .tasks
+                .get(task.seq)
+                .and_then(|it| it.legacy_link()?.step);
+            let (Some(old), Some(new)) = (old, link.step) else {
                 continue;
             };
             self.add_if(old.waits_with != new.waits_with, "deleted shared step");

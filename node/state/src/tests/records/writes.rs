@@ -386,14 +386,14 @@ fn a_write_succeeds_if_another_task_holds_the_unique_key() {
     let again = world.write(vec![], vec![put("page", "1"), index("t1")]);
     let duplicate = Rejection::Duplicate { id: id("t1") };
     assert_eq!(again, rejected_at(WritePart::Effect(1), duplicate));
-    // The child's parent was not created.
+    // A step needs its key.
     let links = Links {
         group: "".into(),
         parent: Some(id("t3")),
     };
     let child = create_effect("q", task("child"), (None, links).into());
     let rejected = world.write(vec![], vec![index("t3"), child]);
-    let missing = Rejection::TaskNotFound { id: id("t3") };
-    assert_eq!(rejected, rejected_at(WritePart::Effect(1), missing));
+    let taken = Rejection::Duplicate { id: id("t1") };
+    assert_eq!(rejected, rejected_at(WritePart::Effect(0), taken));
     world.check();
 }

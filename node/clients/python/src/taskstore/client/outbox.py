@@ -5,7 +5,7 @@ import json
 import re
 from typing import Any, Protocol
 
-from taskstore.protocol.validation import check_task, invalid
+from taskstore.errors import invalid
 from taskstore.protocol.wire import with_start_time
 from taskstore.task import NewTask
 
@@ -20,11 +20,7 @@ class Transaction(Protocol):
 
 
 def insert(transaction: Transaction, table: str, queue: str, task: NewTask) -> Any:
-    """Validate and insert a task. Return the driver's result, which an asyncio driver needs awaited."""
-    check_task(queue, task.body, task.size)
-    for link in "parent", "waits_with":
-        if task.body.get(link):
-            raise invalid(link, "is not supported in an outbox")
+    """Insert a task. Return the driver's result, which an asyncio driver needs awaited."""
     if not re.fullmatch(r"[a-z0-9_]{1,63}(\.[a-z0-9_]{1,63})?", table):
         raise invalid("table", "must be TABLE or SCHEMA.TABLE, each 1 to 63 of a-z 0-9 _")
     quoted = ".".join(f'"{part}"' for part in table.split("."))

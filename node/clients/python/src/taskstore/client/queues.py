@@ -8,7 +8,7 @@ from urllib.parse import quote
 from taskstore.errors import error_for
 from taskstore.protocol.messages import QueueSettings as QueueSettings
 from taskstore.protocol.messages import QueueStats as QueueStats
-from taskstore.protocol.wire import to_fields, to_settings
+from taskstore.protocol.wire import flags, to_fields, to_settings
 from taskstore.transport.retry import Flow
 
 from .base import BaseClient, Operation
@@ -80,13 +80,14 @@ class QueueOperations(BaseClient):
         return Queue.read((yield from self._patch(f"/queues/{quote(name, safe='')}", to_fields(settings))))
 
     @Operation
-    def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
+    def delete_queue(self, name: str, *, with_tasks: bool = False, force: bool = False) -> Flow[None]:
         """Delete a queue, its settings and its finished tasks. `with_tasks` deletes unfinished tasks too.
 
         A large queue takes several requests. Raise `StoreError` with the reason `WRONG_STATE` if the queue
-        has unfinished tasks and `with_tasks` is not set, or if the queue stops shrinking.
+        has unfinished tasks and `with_tasks` is not set, or if the queue stops shrinking. Steps of running or
+        stuck workflows need `force` too, which deletes those workflows without their cleanup.
         """
-        query = {"with_tasks": "true"} if with_tasks else {}
+        query = dict.fromkeys(flags(with_tasks=with_tasks, force=force), "true")
         previous = float("inf")
         while True:
             queue = yield from self._delete(f"/queues/{quote(name, safe='')}", query)

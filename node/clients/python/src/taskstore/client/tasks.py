@@ -21,6 +21,7 @@ from taskstore.errors import (
 from taskstore.protocol.wire import (
     Seconds,
     deadline_after,
+    flags,
     lease_ms,
     new_id,
     positive,
@@ -39,6 +40,12 @@ log = logging.getLogger("taskstore")
 
 HOLD_SECONDS = 86_400
 """How long a producer has to create all children of a task, across restarts."""
+EXISTS = frozenset({"DUPLICATE", "TASK_CANCELLED", "TASK_DISCARDED"})
+"""The reasons for which a child that was rejected is not missing."""
+SPARED = {
+    "RUN": "they are final steps or have expired; to retry expired tasks, filter by error",
+    "DELETE": "they are steps of running or stuck workflows",
+}
 
 
 class TaskFilter(TypedDict, total=False):
@@ -98,8 +105,8 @@ class TaskOperations(BaseClient):
     def create_many(self, queue: str, tasks: Iterable[object]) -> Flow[list[Created]]:
         """Create a task for each payload or `NewTask`. Raise `BatchError` if any was rejected.
 
-        A parent waits for all its children, even if they span several requests. After any other error, repeat
-        the call with the same ids within a day; later, the parent waits only for the children that exist.
+        A parent waits for all its children, even if they span several requests. After an error, repeat the
+        call with the same ids within a day; later, the parent stops at a dead-lettered child.
 
         Children that span requests need the `Manage` permission. Without it, nothing is created.
         Repeating such a call also needs `Read`.
@@ -109,7 +116,7 @@ class TaskOperations(BaseClient):
         path = f"{_tasks_path(queue)}:batch"
         bodies = [task.body for task in new]
         for item in held:
-            bodies[item] = {**bodies[item], "not_before_ms": unix_ms(HOLD_SECONDS)}
+            bodies[item] = {**bodies[item], "held": True, "not_before_ms": unix_ms(HOLD_SECONDS)}
         results: dict[int, Created | StoreError] = {}
 
         def send(items: list[int]) -> Flow[None]:
@@ -136,6 +143,9 @@ class TaskOperations(BaseClient):
                 yield from send([item])
         # A different id means that the unique key matched an existing task, which was never held.
         held = [item for item in held if isinstance(one := results[item], Created) and one.id == new[item].id]
+        errors = [one for item, one in results.items() if new[item].parent and isinstance(one, StoreError)]
+        if any(error.reason not in EXISTS for error in errors):
+            held = []
         for start in range(0, len(held), ACT_IDS_MAX):
             items = held[start : start + ACT_IDS_MAX]
             response = yield from self._post(
@@ -269,7 +279,7 @@ class TaskOperations(BaseClient):
 
         A cancelled dead letter is left alone by a bulk retry.
 
-        Given a workflow's id, this cancels only its last step. See `cancel_workflow`.
+        A workflow step is cancelled with the steps before it, so a workflow's id cancels the workflow.
         """
         response = yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
         if response.get("workflow_continues"):
@@ -282,29 +292,38 @@ class TaskOperations(BaseClient):
         yield from self._post(f"/tasks/{quote(task_id, safe='')}:run", {})
 
     @Operation
-    def delete_task(self, task_id: str) -> Flow[None]:
-        """Delete a task in any state, if it exists. Its id can be reused."""
+    def delete_task(self, task_id: str, *, force: bool = False) -> Flow[None]:
+        """Delete a task in any state, if it exists. Its id can be reused.
+
+        A step of a running or stuck workflow needs `force`, which deletes that workflow without its cleanup.
+        """
         with suppress(TaskNotFoundError):
-            yield from self._delete(f"/tasks/{quote(task_id, safe='')}")
+            yield from self._delete(f"/tasks/{quote(task_id, safe='')}", {"force": "true"} if force else {})
 
     @Operation
     def act(
-        self, action: Literal["RUN", "CANCEL", "DELETE"], queue: str, **filters: Unpack[ActionFilter]
+        self,
+        action: Literal["RUN", "CANCEL", "DELETE"],
+        queue: str,
+        *,
+        force: bool = False,
+        **filters: Unpack[ActionFilter],
     ) -> Flow[int]:
         """Retry, cancel or delete all matching tasks of a queue, and return their number.
 
         To cancel or delete without a filter, pass `all=True`. Without `states`, `RUN` retries only discarded
         tasks, and with `error` or `fingerprint` also retrying ones. Only those two select expired tasks.
+        `force` is as in `delete_task`.
         """
-        body = {"action": action, "filter": {"queue": queue, **_filter_fields(filters)}}
+        body = {"action": action, "filter": {"queue": queue, **_filter_fields(filters)}, **flags(force=force)}
         changed = 0
         while True:
             response = yield from self._post("/tasks:act", body)
             changed += int(response["tasks"])
             if not response["more"]:
                 break
-        if action == "RUN" and (expired := int(response["spared"])):
-            log.warning("skipped %d expired tasks of %s; to retry them, filter by error", expired, queue)
+        if spared := int(response["spared"]):
+            log.warning("skipped %d tasks of %s, because %s", spared, queue, SPARED[action])
         return changed
 
     @Operation
@@ -380,7 +399,10 @@ def _raise_on_errors[T](results: list[T | StoreError]) -> list[T]:
 
 
 def _item_error(item: dict[str, Any]) -> StoreError:
-    return error_for(item["error"]["reason"], item["error"]["message"])
+    error = item["error"]
+    return error_for(
+        error["reason"], error["message"], {"cancelled": "true"} if error.get("cancelled") else {}
+    )
 
 
 def _claimed_task(item: dict[str, Any]) -> Task:

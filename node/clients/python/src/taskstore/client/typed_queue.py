@@ -11,6 +11,7 @@ from taskstore.task import Created, NewTask, ScheduleOptions, Task, TaskOptions
 from taskstore.transport.retry import Flow
 
 from . import outbox
+from .records import Create
 from .schedules import Schedule
 from .store import AsyncStore, Store
 from .tasks import TaskOperations
@@ -59,9 +60,9 @@ class TypedQueue[Payload = Any, Result = Any]:
         value, merged = self._prepare(payload, options)
         return store.create(self.name, value, **merged)
 
-    def step(self, payload: Payload, *, always: bool = False, **options: Unpack[TaskOptions]) -> Steps:
+    def step(self, payload: Payload, **options: Unpack[TaskOptions]) -> Steps:
         """Return a step of a workflow. See `taskstore.step` for `cleanup` and `always`."""
-        return Steps.of(self.name, self.task(payload, **options), always=always)
+        return Steps((Create(self.name, self.task(payload, **options)),))
 
     def result_of(self, task: Task) -> Result:
         """Return the result of a completed task, such as one from `children`."""

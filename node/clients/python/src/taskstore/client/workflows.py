@@ -10,7 +10,7 @@ from typing import Any, Literal, TypedDict, Unpack
 from urllib.parse import quote
 
 from taskstore.errors import DuplicateError, StoreError
-from taskstore.protocol.wire import moment, to_list, to_query
+from taskstore.protocol.wire import flags, moment, to_list, to_query
 from taskstore.task import NewTask, Task, TaskOptions
 from taskstore.transport.retry import Flow
 from taskstore.v1 import GET_WORKFLOW_PAGE_SIZE_MAX
@@ -20,8 +20,6 @@ from .records import Create, RecordOperations
 
 STEPS_MAX = 1_000
 """The number of effects that a transaction can have."""
-STEP_FLAGS = ("needs_success", "cleanup", "waits_with")
-"""The fields that make a task a step of a workflow."""
 _SUMMARY_FIELDS = ("id", "state", "status", "failing_step", "failing_error")
 
 
@@ -31,47 +29,38 @@ class Steps:
 
     effects: tuple[Create, ...]
     """For a transaction. A step comes before those that it waits for."""
-    always: frozenset[str] = frozenset()
-
-    @classmethod
-    def of(cls, queue: str, task: NewTask, *, always: bool) -> Steps:
-        """Return a single step."""
-        return cls((Create(queue, task),), frozenset([task.id] if always else []))
 
 
-def step(
-    queue: str, payload: object = None, *, always: bool = False, **options: Unpack[TaskOptions]
-) -> Steps:
+def step(queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Steps:
     """Return a step of a workflow.
 
     With `cleanup` or `always`, it runs even if the steps before it fail. The workflow then stops after a
     `cleanup` step, and goes on after an `always` step.
     """
-    return Steps.of(queue, NewTask(payload, **options), always=always)
+    return Steps((Create(queue, NewTask(payload, **options)),))
 
 
 def chain(*steps: Steps | Iterable[Steps]) -> Steps:
     """Run steps in sequence. The steps or chains in a list run in parallel, and an empty list is skipped."""
     parts = [one if isinstance(one, Steps) else _parallel(list(one)) for one in steps]
-    everything = _parallel(parts)
-    for task_id, uses in Counter(task.id for _, task in everything.effects).items():
+    for task_id, uses in Counter(task.id for _, task in _parallel(parts).effects).items():
         if uses > 1:
             detail = f"step {task_id} is used twice; to fan out, put a list of steps after it"
             raise StoreError("INVALID_FIELD", detail, {"id": task_id})
     stages = [list(part.effects) for part in parts if part.effects]
     for earlier, later in pairwise(stages):
-        _link(earlier, later, everything.always)
-    return Steps(tuple(effect for stage in reversed(stages) for effect in stage), everything.always)
+        _link(earlier, later)
+    return Steps(tuple(effect for stage in reversed(stages) for effect in stage))
 
 
-def _link(earlier: list[Create], later: list[Create], always: frozenset[str]) -> None:
+def _link(earlier: list[Create], later: list[Create]) -> None:
     """Make the first steps of `later` wait for `earlier`. One is the parent, and the others wait with it."""
     parents = {task.parent for _, task in later}
     parent = ""
     for index, (_, task) in enumerate(later):
         if task.id in parents or task.body.get("waits_with"):
             continue
-        if task.id not in always and not task.body.get("cleanup"):
+        if not (task.body.get("always") or task.body.get("cleanup")):
             later[index] = _with(later[index], needs_success=True)
         if parent:
             later[index] = _with(later[index], waits_with=parent)
@@ -80,8 +69,7 @@ def _link(earlier: list[Create], later: list[Create], always: frozenset[str]) ->
 
 
 def _parallel(parts: list[Steps]) -> Steps:
-    effects = tuple(effect for part in parts for effect in part.effects)
-    return Steps(effects, frozenset(task_id for part in parts for task_id in part.always))
+    return Steps(tuple(effect for part in parts for effect in part.effects))
 
 
 def _with(effect: Create, **fields: Any) -> Create:
@@ -90,11 +78,10 @@ def _with(effect: Create, **fields: Any) -> Create:
     return Create(effect.queue, task)
 
 
-def _marked(effects: tuple[Create, ...]) -> tuple[Create, ...]:
-    """Flag a first step if no step has a flag, or the store would take the steps for plain dependencies."""
-    if len(effects) == 1 or any(task.body.get(flag) for _, task in effects for flag in STEP_FLAGS):
-        return effects
-    return (*effects[:-1], _with(effects[-1], needs_success=True))
+def _owned(effect: Create, group: str, labels: list[str]) -> Create:
+    own: dict[str, Any] = effect.task.body
+    labels = list(dict.fromkeys([*own.get("labels", ()), *labels]))
+    return _with(effect, group=own.get("group") or group, labels=labels)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,19 +137,30 @@ class WorkflowFilter(TypedDict, total=False):
     states: str | Iterable[str]
     statuses: str | Iterable[str]
     """Values of `Workflow.status`."""
+    group: str
+    """A step must be in this group."""
+    labels: str | Iterable[str]
+    """A step must have all of them."""
 
 
 class WorkflowOperations(BaseClient):
     """Operations on workflows."""
 
     @Operation
-    def create_workflow(self, *steps: Steps | Iterable[Steps], exist_ok: bool = False) -> Flow[str]:
+    def create_workflow(
+        self,
+        *steps: Steps | Iterable[Steps],
+        group: str = "",
+        labels: str | Iterable[str] = (),
+        exist_ok: bool = False,
+    ) -> Flow[str]:
         """Create a `chain` of up to 1,000 steps atomically, and return the id of the last one.
 
         The workflow stops at a step that is dead-lettered or cancelled, until that step is retried.
+        Every step gets `labels` beside its own, and `group` unless it has one.
 
-        If a step's id exists, nothing is created. That raises `DuplicateError`, unless `exist_ok` is set,
-        which needs an explicit id on the last step.
+        If a step's id exists, nothing is created, which raises `DuplicateError`. With `exist_ok`, it is no
+        error if that is the last step's id, which must be explicit.
         """
         effects = chain(*steps).effects
         if sum(not task.parent for _, task in effects) != 1:
@@ -174,11 +172,12 @@ class WorkflowOperations(BaseClient):
         last = effects[0].task
         if exist_ok and not last.has_id:
             raise ValueError("exist_ok needs an explicit id on the last step")
+        if (shared := to_list(labels)) or group:
+            effects = tuple(_owned(effect, group, shared) for effect in effects)
         try:
-            yield from RecordOperations.write(self, *_marked(effects))
+            yield from RecordOperations.write(self, *effects)
         except DuplicateError as error:
-            # Any other id is that of a task which holds a step's unique key.
-            if not exist_ok or error.facts.get("id") not in {task.id for _, task in effects}:
+            if not exist_ok or error.facts.get("id") != last.id:
                 raise
         return last.id
 
@@ -217,10 +216,16 @@ class WorkflowOperations(BaseClient):
 
     @Operation
     def cancel_workflow(self, task_id: str) -> Flow[int]:
-        """Cancel all steps of the workflow that a task belongs to. Return the number of steps changed."""
+        """Stop the workflow of a task, and run its cleanup steps. Return the number of steps cancelled."""
         return (yield from WorkflowOperations.act_on_workflow(self, "CANCEL", task_id))
 
     @Operation
-    def act_on_workflow(self, action: Literal["RUN", "CANCEL", "DELETE"], task_id: str) -> Flow[int]:
-        """Retry, cancel or delete the workflow that a task belongs to. Return the number of steps changed."""
-        return int((yield from self._post("/tasks:act", {"action": action, "workflow": task_id}))["tasks"])
+    def act_on_workflow(
+        self, action: Literal["RUN", "CANCEL", "DELETE"], task_id: str, *, force: bool = False
+    ) -> Flow[int]:
+        """Retry, cancel or delete the workflow that a task belongs to. Return the number of steps changed.
+
+        Deleting a running or stuck workflow needs `force`, and skips its cleanup steps.
+        """
+        body = {"action": action, "workflow": task_id, **flags(force=force)}
+        return int((yield from self._post("/tasks:act", body))["tasks"])

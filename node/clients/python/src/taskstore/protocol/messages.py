@@ -50,23 +50,27 @@ class TaskOptions(ScheduleOptions, total=False):
     not_before: datetime
     """Time until which the task is delayed; unset means no delay."""
     parent: str
-    """Dependency: the id of a task that waits until this task and its other children have finished.
-    The parent must already be pending, or come earlier in the same request."""
+    """Dependency: the id of a task that runs once this task and its other children have completed. The
+    parent must already be pending, or come earlier in the same request."""
     expires: datetime | Seconds
     """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset
     means never."""
     needs_success: bool
-    """Run only if all children complete. Otherwise the task is cancelled, until the child that failed
-    is retried."""
+    """Ignored from feature level 11 on, where it is the default: run only if all children complete."""
     cleanup: bool
-    """Cleanup step: run even if a child fails, and pass that failure on to the parent. Excludes
-    needs_success."""
+    """Cleanup step: run even if a child fails or the workflow is cancelled, and pass that failure on
+    to the parent. Excludes always and an expiration."""
     waits_with: str
     """Fan-out: the id of a parallel step of the same workflow, whose children this task also waits
     for. That step must come earlier in the same transaction, and its children later."""
     delay: Seconds
     """Delay, counted from the first create with this id, so a repeated create is idempotent. Excludes
     not_before. At most 3,650 days."""
+    always: bool
+    """Run even if a child fails, and handle that failure, so that the parent runs too."""
+    held: bool
+    """Keep the parent waiting while its other children are created. Run releases the task, and it is
+    dead-lettered if its delay ends first. Requires parent and a delay."""
 
 
 class QueueSettings(TypedDict, total=False):
@@ -234,11 +238,22 @@ class TaskFields:
     waits_with: str = ""
     """Id of the parallel step whose children this task shares."""
     step: bool = False
-    """Whether the task is a workflow step: it or its parent has needs_success or cleanup, or is part
-    of a fan-out."""
+    """Whether the task is a workflow step: it has a parent or children."""
     unhandled: float | None = None
     """How long the task has been delayed because workers had no handler for its kind. A store that
     supports `unhandled` releases sets it on every claimed task."""
+    always: bool = False
+    """Whether the task runs even if a child fails, and handles that failure."""
+    cancelling: bool = False
+    """Whether the step has been cancelled, and still waits for its worker to let go or for its
+    children to end."""
+    cause: str = ""
+    """Why the task was cancelled, or else what caused its `error`."""
+    failed_step: str = ""
+    """With the cause FAILED_STEP, the id of the step that failed."""
+    step_final: bool = False
+    """Whether the step has failed for good, because a later step has started or its workflow has
+    closed."""
     traceparent: str = ""
     tracestate: str = ""
 
@@ -287,6 +302,11 @@ class TaskFields:
             waits_with=get("waits_with", ""),
             step=get("step", False),
             unhandled=None if (ms := get("unhandled_ms")) is None else ms / 1_000,
+            always=get("always", False),
+            cancelling=get("cancelling", False),
+            cause=get("cause", ""),
+            failed_step=get("failed_step", ""),
+            step_final=get("step_final", False),
             traceparent=get("traceparent", ""),
             tracestate=get("tracestate", ""),
         )

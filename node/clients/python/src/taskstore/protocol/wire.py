@@ -170,6 +170,11 @@ def to_query(filters: Mapping[str, Any]) -> dict[str, object]:
     return {name: ",".join(value) if isinstance(value, list) else value for name, value in query.items()}
 
 
+def flags(**given: bool) -> dict[str, object]:
+    """Return the flags that are set, for a body or a query."""
+    return {name: True for name, is_set in given.items() if is_set}
+
+
 def to_list(given: str | Iterable[str]) -> list[str]:
     """Convert one name or several to a list. Any empty value becomes an empty list."""
     if not given:

@@ -5,6 +5,7 @@ The engine has its own thread and event loop, so a blocking handler cannot delay
 ```text
 claim ─▶ wait for a slot ──▶ handler runs ─ended────────────▶ settle
                │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
+               │                 │  ├─cancelled───▶ cancel ─▶ renew until it ends, then release
                │                 │  ├─timeout─────▶ cancel ─▶ settle if it ends before its lease
                │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
                │                 └─ renew after each third of the lease
@@ -339,7 +340,7 @@ class Engine:
             started + WAIT_SECONDS - clock.monotonic(), self._withdraw_overdue, run
         )
         lease = HeldLease(task, started, progress)
-        lost = asyncio.create_task(self._leases.keep(lease, sent, on_timeout=run.cancel))
+        lost = asyncio.create_task(self._leases.keep(lease, sent, run.cancel))
         try:
             await _wait_any(ended, lost, self._grace_expired)
             if not ended.done():
@@ -358,8 +359,8 @@ class Engine:
             lost.cancel()
             ended.cancel()
             self._free_slot()
-        outcome = Release() if ended.cancelled() else ended.result()
-        if task.timed_out and isinstance(outcome, Release):
+        outcome = Release() if ended.cancelled() or lease.is_stopping else ended.result()
+        if task.timed_out and not lease.is_stopping and isinstance(outcome, Release):
             # A release uses no attempt, so the task would time out forever.
             outcome = outcome_of_error(task, timeout_error(task))
         if not isinstance(outcome, Complete):

@@ -36,11 +36,14 @@ class HeldLease:
     progress: str
     """The last progress that the store has responded to."""
     reported: float = -math.inf
+    is_stopping: bool = False
+    """The task is a cancelled step. Its workflow waits while the lease is renewed."""
     is_due: asyncio.Event = field(default_factory=asyncio.Event)
 
     def has_progress_due(self, now: float) -> bool:
         """Return whether there is new progress that may be sent now."""
-        return self.task.progress != self.progress and now - self.reported >= CHECK_SECONDS
+        is_new = self.task.progress != self.progress and not self.is_stopping
+        return is_new and now - self.reported >= CHECK_SECONDS
 
 
 class LeaseKeeper:
@@ -55,7 +58,7 @@ class LeaseKeeper:
     def renew_now(self, task_ids: set[str]) -> None:
         """Renew these tasks' leases early, to find out whether they have ended."""
         for lease in self._held:
-            if lease.task.id in task_ids:
+            if lease.task.id in task_ids and not lease.is_stopping:
                 lease.is_due.set()
 
     def report_progress(self, now: float) -> None:
@@ -66,13 +69,14 @@ class LeaseKeeper:
 
     async def save_progress(self, lease: HeldLease) -> None:
         """Send the final progress. If this fails, the next attempt resumes from an earlier one."""
-        if lease.task.progress != lease.progress:
+        if lease.task.progress != lease.progress and not lease.is_stopping:
             with suppress(StoreError):
                 await self._extends.add(lease.task)
 
-    async def keep(self, lease: HeldLease, sent: float, on_timeout: Callable[[], object]) -> None:
+    async def keep(self, lease: HeldLease, sent: float, cancel: Callable[[], object]) -> None:
         """Renew a lease after each third of its duration, and return once it is lost.
 
+        `cancel` stops the handler, at its timeout or if the task is a cancelled step.
         Time is measured from when the request was sent, so a long-polled claim may be renewed at once.
         """
         task = lease.task
@@ -80,7 +84,7 @@ class LeaseKeeper:
 
         def time_out() -> None:
             task.deadline = min(task.deadline, clock.monotonic())  # A timer can fire slightly early.
-            on_timeout()
+            cancel()
 
         self._held.add(lease)
         try:
@@ -93,8 +97,16 @@ class LeaseKeeper:
                     now = clock.monotonic()
                     try:
                         await asyncio.wait_for(self._renew(lease, now), end - now)
-                    except (TimeoutError, *LEASE_LOST_ERRORS):
+                    except TimeoutError:
                         return
+                    except LEASE_LOST_ERRORS as error:
+                        if "cancelled" not in error.facts:
+                            return
+                        sent, end = now, now + task.lease
+                        if not lease.is_stopping:
+                            log.info("task %s was cancelled; stopping its handler", task.id)
+                            lease.is_stopping = task.cancelled = True
+                            cancel()
                     except StoreError as error:
                         # The lease remains valid until it expires, so keep trying.
                         log.warning("failed to renew the lease of task %s: %s", task.id, error)

@@ -35,6 +35,8 @@ export interface Held extends LeaseJson {
   /** Whether to renew at once, and send the progress along. */
   isUrgent?: boolean;
   isTimedOut?: boolean;
+  /** Whether the task is a cancelled step. Its workflow waits while the lease is renewed. */
+  isStopping?: boolean;
   isLogged?: boolean;
 }
 
@@ -174,7 +176,8 @@ export class Leases {
           deadlineMs,
         });
         for (const [{ held, sent }, result] of zip(batch, results)) {
-          if (result.error) this.#onError([held], itemError(result.error));
+          if (result.error?.cancelled) this.#stop(held, sentAt);
+          else if (result.error) this.#onError([held], itemError(result.error));
           else this.#onRenewed(held, result.extended.lease_ms, sentAt, sent);
         }
       } catch (error) {
@@ -208,6 +211,15 @@ export class Leases {
     // A lease remains valid until it expires, so keep trying.
     this.transport.logger.warn(`failed to renew ${leases.length} leases: ${String(error)}`);
     for (const held of leases) held.renewAt = performance.now() + Math.min(RETRY_MS, held.leaseMs / 6);
+  }
+
+  /** The store renews the lease of a cancelled step, although it reports it as lost. */
+  #stop(held: Held, sentAt: number): void {
+    this.#onRenewed(held, held.leaseMs, sentAt, held.progress);
+    if (held.isStopping) return;
+    held.isStopping = true;
+    if (held.isSettling || this.releaseIfWaiting(held.ticket)) return;
+    this.report({ type: "lost", ticket: held.ticket, detail: `step ${held.id} was cancelled` });
   }
 
   #timeOut(held: Held): void {

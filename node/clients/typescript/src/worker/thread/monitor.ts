@@ -12,7 +12,7 @@ const INTERVAL_MS = 1_000;
 export function monitor(transport: Transport, leases: Leases): void {
   let isChecking = false;
   setInterval(() => {
-    const running = leases.all().filter((held) => !held.isSettling);
+    const running = leases.all().filter((held) => !held.isSettling && !held.isStopping);
     leases.renewNow(running.filter((held) => held.progress));
     if (isChecking) return;
     isChecking = true;

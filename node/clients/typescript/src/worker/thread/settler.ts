@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isLeaseLost, isMalformed, isTransient } from "../../errors.js";
-import { Failure, encodeOutcome, encodeRenewal, settleJson, type Settle } from "../../outcome.js";
+import { Failure, RELEASE, encodeOutcome, encodeRenewal, settleJson, type Settle } from "../../outcome.js";
 import { batches, zip } from "../../protocol/batches.js";
 import { itemError, type ItemJson } from "../../protocol/codec.js";
 import { SETTLE_BATCH_SETTLES_MAX } from "../../protocol/v1.js";
@@ -35,9 +35,10 @@ export class Settler {
 
   settle(ticket: Ticket, outcome: Settle): void {
     const held = this.leases.get(ticket);
-    if (!held) {
+    if (!held || held.isStopping) {
       if (outcome.fields.pause_group) this.report({ type: "pauseSettled", ticket });
-      return;
+      if (!held) return;
+      [outcome, held.progress] = [RELEASE, ""];
     }
     held.isSettling = true;
     if (outcome.error) this.leases.logFailure(held, outcome.error);

@@ -1,9 +1,18 @@
-//! Tests workflows at sizes, and under pressure, that the model does not reach.
+//! Workflows of feature level 10, at sizes and under pressure that the model does not reach.
+
+use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{Target, TaskFilter};
-use crate::model::{CreateEffect, TaskState};
+use crate::commands::{Effect, TaskFilter};
+use crate::model::{CreateEffect, Creation, Evicted, Part, TaskState};
 use crate::query::{ListWorkflows, Selection};
+use crate::tests::capacity::{BUDGET, failure_of, plain, quota, result_of, shortage};
+
+fn world() -> World {
+    let mut world = World::with_legacy_workflows(Limits::default());
+    world.one(budgets(BUDGET, 8 * BUDGET));
+    world
+}
 
 fn step(id: &str, parent: &str) -> v1::NewTask {
     v1::NewTask {
@@ -20,7 +29,7 @@ fn act_on_workflow(world: &mut World, step: &str, action: Action) -> Outcome {
 
 #[test]
 fn a_long_chain_stops_and_resumes_as_a_whole() {
-    let mut world = World::new();
+    let mut world = World::with_legacy_workflows(Limits::default());
     let parent = |number: u32| {
         number
             .checked_sub(1)
@@ -175,11 +184,12 @@ fn an_entry_ends_after_the_workflow_that_exhausts_its_budget() {
 
 #[test]
 fn a_list_reaches_an_old_workflow_in_several_steps() {
-    let mut world = World::new();
+    let mut world = World::with_legacy_workflows(Limits::default());
     chains(&mut world, 600);
     world.act("0-9", Action::Cancel).unwrap();
     let mut list = ListWorkflows {
         statuses: Vec::new(),
+        step: Default::default(),
         namespace: name("ns"),
         states: vec![TaskState::Cancelled],
         page_size: 9,
@@ -267,5 +277,44 @@ fn a_retry_needs_room_for_the_last_step_that_it_keeps() {
     assert!(matches!(outcome, Outcome::ActRejected(_)), "{outcome:?}");
     world.one(quota("ns", 40_000));
     world.act("import", Action::Run).unwrap();
+    world.check();
+}
+
+#[test]
+fn an_awaited_result_that_does_not_fit_is_rejected_until_the_parent_finishes() {
+    let mut world = world();
+    let mut client = world.client("ns");
+    let child = |number| v1::NewTask {
+        id: format!("c{number}"),
+        parent: "parent".into(),
+        ..plain()
+    };
+    let parent = v1::NewTask {
+        id: "parent".into(),
+        ..plain()
+    };
+    client
+        .create_all([parent].into_iter().chain((0..20).map(child)).collect())
+        .unwrap();
+    let leases = client.claim(20);
+    let mut settled = leases
+        .iter()
+        .map(|lease| client.settle(lease, result_of(65_536)));
+    let full = shortage(
+        settled
+            .find_map(Result::err)
+            .expect("20 results do not fit"),
+    );
+    assert_eq!(
+        (full.parent, full.largest.0),
+        (Some(id("parent")), Part::Results)
+    );
+    assert!(full.used_bytes + 65_536 > full.limit_bytes / 16 * 17);
+
+    client.world.act("parent", Action::Cancel).unwrap();
+    assert!(client.listed().history_bytes > BUDGET / 2);
+    client.world.one(quota("ns", BUDGET / 2));
+    shortage(client.world.act("parent", Action::Run).unwrap_err());
+    client.settle(&leases[19], result_of(65_536)).unwrap();
     world.check();
 }

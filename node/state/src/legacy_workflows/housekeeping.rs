@@ -4,13 +4,13 @@
 
 use std::iter;
 
-use super::state::State;
+use crate::data::State;
 use crate::index::Liveness;
 use crate::model::{Counted, Feature, Seq, TaskRow, TaskState};
 
 impl State {
     /// Whether a routine delete must keep the task.
-    pub fn is_spared(&self, row: &TaskRow) -> bool {
+    pub(crate) fn is_spared(&self, row: &TaskRow) -> bool {
         let is_result = row.state() == TaskState::Completed
             && (self.is_needed_result(row.seq) || self.is_shared(row.seq));
         is_result || self.is_kept(row)
@@ -38,13 +38,20 @@ impl State {
                 || self.is_shared(row.seq))
     }
 
+    /// Whether retention may take only the payload of a task that could be retried, because other steps depend on it.
+    pub(crate) fn outlives_its_payload(&self, seq: Seq) -> bool {
+        self.row(seq).is_some_and(|row| {
+            row.legacy_link().is_some() && (self.is_shared(seq) || self.is_kept(row))
+        })
+    }
+
     /// Whether the task would be kept as a last step if it completed now.
-    pub(crate) fn is_kept_once_completed(&self, seq: Seq) -> bool {
+    pub(super) fn is_kept_once_completed(&self, seq: Seq) -> bool {
         self.names_workflow(seq, true) && self.has_other_step(seq, &Liveness::LIVE)
     }
 
     /// The last step that a redrive of this one would take out of the history.
-    pub(crate) fn last_step_to_keep(&self, seq: Seq) -> Option<&TaskRow> {
+    pub(super) fn last_step_to_keep(&self, seq: Seq) -> Option<&TaskRow> {
         let last = self.tables.tasks.get(self.workflow_of(seq)?)?;
         let is_history = last.is_over() && !self.is_kept(last);
         let is_completed = last.state() == TaskState::Completed;
@@ -58,7 +65,7 @@ impl State {
 
     /// Whether the task has completed, and deleting it would count as a failure for the steps after it.
     pub(crate) fn is_needed_result(&self, seq: Seq) -> bool {
-        self.is_result_for(seq, State::is_step)
+        self.is_result_for(seq, State::is_legacy_step)
     }
 
     /// Whether the task keeps its queue from being deleted. Only the options of the next step decide that.

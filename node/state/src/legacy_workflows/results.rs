@@ -3,9 +3,9 @@
 //! The indexes here are functions of the rows, and each `index_*` method recomputes its entries from them. So a call
 //! too many is harmless, and costs no pass over the children unless their retention really changes.
 
-use super::state::State;
+use crate::data::State;
 use crate::index::{Child, Need};
-use crate::model::{Counted, Direction, Feature, Seq, TaskRow, TaskState};
+use crate::model::{Counted, Direction, Feature, LegacyLink, Seq, TaskRow, TaskState};
 
 /// Whether a task may still read the results of its children, as far as its own row says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,36 +17,14 @@ pub(super) enum Reads {
 }
 
 impl State {
-    /// Exempts a task that has just been indexed, if it must be retained.
-    pub(crate) fn retain_result(&mut self, seq: Seq) {
-        if let Some(row) = self
-            .tables
-            .tasks
-            .get(seq)
-            .filter(|row| row.is_over() && self.is_retained(row))
-        {
-            self.index
-                .track_retention(Direction::Remove, row, self.extra_bytes(seq));
-        }
-    }
-
     /// Exempts all tasks that must be retained, after a snapshot is loaded or the rules have changed.
     pub(crate) fn retain_all_results(&mut self) {
-        let (links, steps, parents) = (
-            self.tables.links.clone(),
-            self.tables.steps.clone(),
-            self.tables.parents.clone(),
-        );
-        for seq in steps.keys().chain(parents.keys()) {
-            self.index_reader(*seq);
-        }
-        let children = links.values().filter(|row| row.parent.is_some());
-        for seq in children.map(|row| &row.seq).chain(steps.keys()) {
-            self.index_retention(*seq);
-        }
+        let tasks = self.index.legacy.tasks.clone();
+        tasks.after(0).for_each(|seq| self.index_reader(seq));
+        tasks.after(0).for_each(|seq| self.index_retention(seq));
     }
 
-    pub(super) fn index_retention(&mut self, seq: Seq) {
+    pub(crate) fn index_retention(&mut self, seq: Seq) {
         let Some(row) = self.tables.tasks.get(seq).filter(|row| row.is_over()) else {
             return;
         };
@@ -54,8 +32,7 @@ impl State {
             true => Direction::Remove,
             false => Direction::Add,
         };
-        self.index
-            .track_retention(direction, row, self.extra_bytes(seq));
+        self.index.track_retention(direction, row);
         self.update_overfull(row.queue);
     }
 
@@ -64,22 +41,28 @@ impl State {
         let Some(owner) = self.waits_with(reader) else {
             return self.index_awaited(reader);
         };
-        self.index.waiters.set(owner, reader, self.need(reader));
+        self.index
+            .legacy
+            .waiters
+            .set(owner, reader, self.need(reader));
         self.index_retention(owner);
         self.index_awaited(owner);
     }
 
     pub(super) fn index_awaited(&mut self, parent: Seq) {
-        let is_awaited = self.tables.parents.contains_key(&parent)
-            && (self.awaits_results(parent) || self.index.waiters.has(parent, Need::Results));
+        let is_awaited = self
+            .link_of(parent)
+            .is_some_and(|link| link.children.is_some())
+            && (self.awaits_results(parent)
+                || self.index.legacy.waiters.has(parent, Need::Results));
         if is_awaited == self.are_results_awaited(parent) {
             return;
         }
         match is_awaited {
-            true => self.index.awaited.insert(parent.0),
-            false => self.index.awaited.remove(parent.0),
+            true => self.index.legacy.awaited.insert(parent.0),
+            false => self.index.legacy.awaited.remove(parent.0),
         }
-        for child in Vec::from_iter(self.index.children.of_class(parent, Child::Done)) {
+        for child in Vec::from_iter(self.index.legacy.children.of_class(parent, Child::Done)) {
             self.index_retention(child);
         }
     }
@@ -87,7 +70,7 @@ impl State {
     /// Lets go of the children of a task that was just deleted. They may no longer be steps.
     pub(super) fn release_children(&mut self, parent: Seq) {
         self.index_awaited(parent);
-        for child in Vec::from_iter(self.index.children.after(parent, Seq::MIN)) {
+        for child in Vec::from_iter(self.index.legacy.children.after(parent, Seq::MIN)) {
             self.pass_children_on(child);
             self.index_reader(child);
         }
@@ -115,8 +98,16 @@ impl State {
         children.filter(|row| !self.is_retained(row))
     }
 
-    pub(crate) fn are_results_awaited(&self, parent: Seq) -> bool {
-        self.index.awaited.contains(parent.0)
+    pub(super) fn are_results_awaited(&self, parent: Seq) -> bool {
+        self.index.legacy.awaited.contains(parent.0)
+    }
+
+    /// The task for whose sake this one's result would be retained: its parent, or itself as a workflow's last step.
+    pub(crate) fn legacy_result_keeper(&self, seq: Seq, link: &LegacyLink) -> Option<Seq> {
+        match link.parent {
+            Some(parent) => self.are_results_awaited(parent).then_some(parent),
+            None => self.is_kept_once_completed(seq).then_some(seq),
+        }
     }
 
     pub(super) fn need(&self, seq: Seq) -> Need {
@@ -131,7 +122,7 @@ impl State {
         match self.tables.tasks.get(seq).map(|row| row.reads()) {
             Some(Reads::Yes) => true,
             Some(Reads::IfStep) if self.feature_level().has(Feature::NeededResults) => {
-                self.is_step(seq)
+                self.is_legacy_step(seq)
             }
             Some(Reads::IfStep) => self.needs_success(seq),
             Some(Reads::No) | None => false,

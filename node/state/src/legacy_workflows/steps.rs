@@ -8,13 +8,13 @@
 
 use std::iter;
 
-use super::state::State;
+use crate::data::State;
 use crate::index::Need;
-use crate::model::{Counted, Feature, ParentRow, Seq, StepOptions, StepRow, TaskState, charge};
+use crate::model::{ChildCounts, Counted, Feature, LegacyStep, Seq, StepOptions, TaskState, When};
 
 impl State {
     /// Whether the rules for workflows apply to the task, as opposed to those for plain dependencies.
-    pub(crate) fn is_step(&self, seq: Seq) -> bool {
+    pub(crate) fn is_legacy_step(&self, seq: Seq) -> bool {
         self.workflow_of(seq).is_some() || self.is_linked_step(seq)
     }
 
@@ -24,18 +24,18 @@ impl State {
     }
 
     pub(super) fn has_step_option(&self, seq: Seq) -> bool {
-        self.needs_success(seq) || self.tables.steps.contains_key(&seq)
+        self.needs_success(seq) || self.step(seq).is_some()
     }
 
-    pub(crate) fn is_cleanup(&self, seq: Seq) -> bool {
+    pub(super) fn is_cleanup(&self, seq: Seq) -> bool {
         self.step(seq).is_some_and(|row| row.is_cleanup)
     }
 
-    pub(crate) fn step(&self, seq: Seq) -> Option<StepRow> {
-        self.tables.steps.get(&seq).map(|row| **row)
+    pub(super) fn step(&self, seq: Seq) -> Option<LegacyStep> {
+        self.link_of(seq)?.step
     }
 
-    pub(crate) fn waits_with(&self, seq: Seq) -> Option<Seq> {
+    pub(super) fn waits_with(&self, seq: Seq) -> Option<Seq> {
         self.step(seq)?.waits_with
     }
 
@@ -44,12 +44,9 @@ impl State {
         self.waits_with(seq).unwrap_or(seq)
     }
 
-    pub(crate) fn child_counts(&self, seq: Seq) -> ParentRow {
-        let owner = self.owner_of_children(seq);
-        self.tables
-            .parents
-            .get(&owner)
-            .map_or(ParentRow::empty(owner), |row| **row)
+    pub(crate) fn child_counts(&self, seq: Seq) -> ChildCounts {
+        let link = self.link_of(self.owner_of_children(seq));
+        link.and_then(|link| link.children).unwrap_or_default()
     }
 
     pub(super) fn readers(&self, parent: Seq) -> impl Iterator<Item = Seq> {
@@ -57,12 +54,12 @@ impl State {
     }
 
     fn waiters(&self, seq: Seq) -> impl Iterator<Item = Seq> {
-        self.index.waiters.after(seq, Seq::MIN)
+        self.index.legacy.waiters.after(seq, Seq::MIN)
     }
 
     /// Whether another step still depends on this one's children.
-    pub(crate) fn is_shared(&self, seq: Seq) -> bool {
-        let waiters = &self.index.waiters;
+    pub(super) fn is_shared(&self, seq: Seq) -> bool {
+        let waiters = &self.index.legacy.waiters;
         waiters.has(seq, Need::Results) || waiters.has(seq, Need::Outcome)
     }
 
@@ -71,36 +68,29 @@ impl State {
     }
 
     /// Stores the options of a new task. The request that named another step has been validated.
-    pub(crate) fn add_step(&mut self, seq: Seq, options: StepOptions) {
-        if !options.is_set() {
-            return;
+    pub(super) fn add_legacy_step(
+        &mut self,
+        seq: Seq,
+        waits_with: Option<Seq>,
+        options: &StepOptions,
+    ) {
+        let waits_with =
+            waits_with.filter(|named| self.row(*named).is_some_and(|row| row.step().is_none()));
+        if let Some(named) = waits_with.filter(|named| self.step(*named).is_none()) {
+            self.set_legacy_step(named, LegacyStep::default());
         }
-        let waits_with = options.waits_with.and_then(|id| {
-            let namespace = self.index.queues[self.tables.tasks.get(seq)?.queue].namespace;
-            let named = self.index.task(&self.tables.tasks, namespace, &id)?.seq;
-            (named < seq).then_some(named)
-        });
-        if let Some(seq) = waits_with.filter(|named| self.step(*named).is_none()) {
-            self.set_step(StepRow {
-                seq,
-                ..StepRow::default()
-            });
-        }
-        self.set_step(StepRow {
-            seq,
-            is_cleanup: options.is_cleanup,
+        let step = LegacyStep {
+            is_cleanup: options.when == When::Cleanup,
             waits_with,
             passes_on: Counted::No,
-        });
+        };
+        self.set_legacy_step(seq, step);
     }
 
-    pub(super) fn set_step(&mut self, row: StepRow) {
-        if self.tables.steps.set(row, &mut self.scratch).is_none() {
-            self.recharge(row.seq, 0, charge::STEP_BYTES);
-        }
-        self.index_reader(row.seq);
-        self.index_child(row.seq);
-        self.index_retention(row.seq);
+    fn set_legacy_step(&mut self, seq: Seq, step: LegacyStep) {
+        self.change_link(seq, |link| link.step = Some(step));
+        self.index_reader(seq);
+        self.index_retention(seq);
     }
 
     /// If the task is a cleanup step, updates how it counts for its parent. It must have completed.
@@ -114,40 +104,43 @@ impl State {
             return;
         }
         self.steps_moved += 1;
-        self.set_step(StepRow { passes_on, ..row });
+        self.set_legacy_step(seq, LegacyStep { passes_on, ..row });
         if let Some(parent) = parent {
             self.recount(parent, row.passes_on, passes_on);
         }
     }
 
     /// Cleans up after a task that was just deleted. For the steps that wait with it, it counts as a failed child.
-    pub(super) fn delete_step(&mut self, seq: Seq) {
-        let Some(row) = self.step(seq) else {
-            return;
-        };
-        if let Some(named) = row.waits_with {
-            self.index.waiters.remove(named, seq);
+    pub(super) fn delete_step(&mut self, seq: Seq, step: LegacyStep) {
+        if let Some(named) = step.waits_with {
+            self.index.legacy.waiters.remove(named, seq);
             self.index_retention(named);
             self.index_awaited(named);
         }
-        self.tables.steps.take(&seq, &mut self.scratch);
-        for waiter in Vec::from_iter(self.waiters(seq).filter_map(|it| self.step(it))) {
-            self.index.waiters.remove(seq, waiter.seq);
-            self.set_step(StepRow {
-                waits_with: None,
-                ..waiter
-            });
+        for (waiter, step) in Vec::from_iter(
+            self.waiters(seq)
+                .filter_map(|it| Some((it, self.step(it)?))),
+        ) {
+            self.index.legacy.waiters.remove(seq, waiter);
+            self.set_legacy_step(
+                waiter,
+                LegacyStep {
+                    waits_with: None,
+                    ..step
+                },
+            );
             let is_pending = self
-                .tables
-                .tasks
-                .get(waiter.seq)
+                .row(waiter)
                 .is_some_and(|row| row.state() == TaskState::Pending);
             if is_pending && self.feature_level().has(Feature::WorkflowActions) {
                 // Not even a cleanup step may run, because the steps before it go on.
-                self.set_parent(ParentRow::empty(waiter.seq).recount(Counted::No, Counted::Failed));
-                self.stop(waiter.seq);
-            } else if self.need(waiter.seq) != Need::Nothing {
-                self.recount(waiter.seq, Counted::No, Counted::Failed);
+                self.set_child_counts(
+                    waiter,
+                    ChildCounts::default().recount(Counted::No, Counted::Failed),
+                );
+                self.stop(waiter);
+            } else if self.need(waiter) != Need::Nothing {
+                self.recount(waiter, Counted::No, Counted::Failed);
             }
         }
     }
