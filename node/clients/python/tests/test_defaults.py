@@ -73,7 +73,7 @@ def test_bulk_retry_reports_the_tasks_that_it_skips(store: Store, caplog: pytest
     store.create("codes", expires=-1)
     until(lambda: not store.claim("codes") and store.stats("codes")["discarded"])
     assert store.act("RUN", "codes") == 0
-    assert "skipped 1 expired" in caplog.text
+    assert "skipped 1 tasks of codes" in caplog.text
 
 
 def test_transaction_that_does_not_commit_raises(store: Store) -> None:

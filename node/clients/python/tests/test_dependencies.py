@@ -91,13 +91,23 @@ def test_held_child_that_cannot_be_released_is_reported(member: Member, namespac
     class Disturbed(Store):
         def _send(self, attempt: Attempt) -> Response | NoResponse:
             if b'"ids"' in (attempt.content or b""):
-                self.delete_task("report-0")
+                self.delete_task("report-0", force=True)
             return super()._send(attempt)
 
     with Disturbed(member.endpoint, namespace=namespace) as store, pytest.raises(BatchError) as rejected:
         store.create_many("parts", family("report", 1_000))
     assert rejected.value.errors == [rejected.value.results[1]]
     assert rejected.value.errors[0].reason == "TASK_NOT_FOUND"
+
+
+def test_parent_does_not_run_without_the_children_that_a_full_queue_rejects(store: Store) -> None:
+    store.set_queue("parts", max_length=1_200)
+    with pytest.raises(BatchError):
+        store.create_many("parts", family("report", 1_500))
+    assert "report" not in finish(store)
+    store.create_many("parts", family("report", 1_500))
+    assert finish(store)[-1] == "report"
+    assert store.stats("parts")["completed"] == 1_501
 
 
 def test_end_of_a_chain_of_first_children_is_held() -> None:

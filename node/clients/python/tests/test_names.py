@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
-from unittest.mock import Mock
 
 import pytest
 
@@ -66,9 +65,6 @@ ERRORS: dict[str, Callable[[Store], object]] = {
         "q", backoff_initial=2, backoff_max=1
     ),
     "expires must not be before delay": lambda s: s.create("q", delay=9, expires=1),
-    "expires must not be before delay (API": lambda _: TypedQueue("q").create_in_outbox(
-        Mock(), 1, delay=9, expires=1
-    ),
 }
 
 

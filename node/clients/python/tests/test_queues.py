@@ -61,7 +61,9 @@ def test_fair_queuing_across_groups(store: Store) -> None:
 
 
 def test_task_waits_for_its_children_and_learns_how_many_failed(store: Store) -> None:
-    store.create_many("parts", [NewTask(id="report"), *(NewTask(n, parent="report") for n in range(2))])
+    store.create_many(
+        "parts", [NewTask(id="report", always=True), *(NewTask(n, parent="report") for n in range(2))]
+    )
     store.write(Create("others", NewTask(id="last", parent="report")))
     waiting = store.get("report")
     assert (waiting.state, waiting.waits_for, waiting.children) == ("PENDING", "CHILDREN", 3)

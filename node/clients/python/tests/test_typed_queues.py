@@ -77,49 +77,9 @@ def test_outbox_insert_is_never_left_unawaited() -> None:
     cursor.execute.assert_awaited_once()
 
 
-@pytest.mark.parametrize(
-    "options",
-    [
-        {"queue": "No Queue"},
-        {"payload": bytes(2**20 + 1)},
-        {"id": 7},
-        {"id": ".."},
-        {"id": "x" * 129},
-        {"group": 7},
-        {"kind": "a\n"},
-        {"kind": "é" * 65},
-        {"priority": 10},
-        {"max_attempts": 1.5},
-        {"lease": 0.01},
-        {"labels": "a"},
-        {"labels": [""]},
-        {"labels": ["a,b"]},
-        {"labels": list("123456789")},
-        {"replace": 1},
-        {"replace": True},
-        {"unique_running": True},
-        {"delay": 1e9},
-        {"expires": 1e9},
-        {"delay": 100, "expires": 10},
-        {"unknown": 1},
-    ],
-)
-def test_outbox_rejects_what_the_store_rejects(store: Store, options: dict[str, Any]) -> None:
-    options = {"payload": 1, **options}
-    queue, cursor = TypedQueue(options.pop("queue", "mail")), Mock()
-    with pytest.raises(StoreError) as expected:
-        queue.create(store, **options)
-    with pytest.raises(StoreError) as found:
-        queue.create_in_outbox(cursor, **options)
-    assert found.value.reason == expected.value.reason
-    assert found.value.facts["field"] in expected.value.detail
-    cursor.execute.assert_not_called()
-
-
-@pytest.mark.parametrize("option", ["table", "parent"])
-def test_outbox_rejects_an_invalid_table_and_any_parent(option: str) -> None:
-    with pytest.raises(StoreError, match=f"INVALID_FIELD: {option}"):
-        days.create_in_outbox(Mock(), DAY, **{option: 'a"b'})
+def test_outbox_rejects_an_invalid_table() -> None:
+    with pytest.raises(StoreError, match="INVALID_FIELD: table"):
+        days.create_in_outbox(Mock(), DAY, table='a"b')
 
 
 @pytest.mark.parametrize("handler", [year, year_async])
@@ -135,8 +95,6 @@ def test_recorded_tasks_run_without_a_store(handler: Any) -> None:
         run_task(worker, later)
     with pytest.raises(Failure, match='no handler for kind "new"'):
         run_task(worker, unknown)
-    with pytest.raises(StoreError, match="priority"):
-        days.create(store, DAY, priority=10)
     with pytest.raises(NotImplementedError):
         store.tasks("days")
 

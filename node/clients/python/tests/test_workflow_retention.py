@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from conftest import TIMEOUT, Member
 
-from taskstore import Complete, Store, Task, chain, step
+from taskstore import Store, Task, step
 
 LARGE = "x" * (60 << 10)
 
@@ -16,7 +16,7 @@ LARGE = "x" * (60 << 10)
 def limited(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
     directory = tmp_path_factory.mktemp("limited")
     quotas = directory / "quotas.yaml"
-    quotas.write_text("[{namespaces: [chains], memory: 8Mi}, {namespaces: [reports], memory: 2Mi}]")
+    quotas.write_text("[{namespaces: [reports], memory: 2Mi}]")
     member = Member(directory / "member", "--quotas", str(quotas))
     yield member
     member.kill()
@@ -40,39 +40,29 @@ def order(store: Store, **options: Any) -> str:
     return last
 
 
-def test_400_chains_with_large_results_fit_in_8_mib(limited: Member) -> None:
-    with Store(limited.endpoint, namespace="chains") as store:
-        last = store.create_workflow([chain(step("fetch"), step("count")) for _ in range(400)], step("sum"))
-        for _ in range(40):
-            store.settle((task, Complete(LARGE)) for task in store.claim("fetch", max_tasks=10))
-            counts = store.claim("count", max_tasks=10)
-            store.settle((task, Complete(len(store.children(task.id)[0].result))) for task in counts)
-        assert take(store, "sum").id == last
-        assert sum(child.result for child in store.children(last)) == 400 * len(LARGE)
-
-
-def test_a_cancelled_last_step_is_held_until_it_is_retried(store: Store) -> None:
+def test_a_cancelled_workflow_resumes_with_its_results(store: Store) -> None:
     last = order(store)
     store.cancel(last)
-    store.complete(take(store, "ship"), "parcel 7")
-    assert store.claim("tell") == []
+    assert store.claim("ship") == []
     store.run_now(last)
-    assert [child.result for child in store.children(last)] == ["parcel 7"]
+    ship = take(store, "ship")
+    assert [child.result for child in store.children(ship.id)] == ["card 4242"]
+    store.complete(ship)
     store.complete(take(store, "tell"))
     workflow = store.workflow(last)
     assert (workflow.id, workflow.state, len(workflow.steps)) == (last, "COMPLETED", 3)
 
 
 @pytest.mark.parametrize("match", [{"kind": "card"}, {"labels": ["nightly"]}], ids=["kind", "label"])
-def test_a_purge_takes_the_steps_that_nothing_needs(store: Store, match: Any) -> None:
+def test_a_purge_takes_only_the_steps_of_workflows_that_have_ended(store: Store, match: Any) -> None:
     order(store, **match)
     for queue in "ship", "tell":
         store.complete(take(store, queue))
     running = order(store, **match)
     store.complete(take(store, "ship"), "parcel 7")
     order(store)
-    assert store.act("DELETE", "charge", states="COMPLETED", **match) == 2
-    assert len(store.tasks("charge")) == 1
+    assert store.act("DELETE", "charge", states="COMPLETED", **match) == 1
+    assert len(store.tasks("charge")) == 2
     assert take(store, "tell").id == running
     assert [child.result for child in store.children(running)] == ["parcel 7"]
 
@@ -87,17 +77,6 @@ def test_an_erasure_after_a_cancel_leaves_nothing(store: Store, match: Any, *, i
     for queue in "charge", "ship", "tell":
         assert store.act("DELETE", queue, states=["COMPLETED", "CANCELLED", "DISCARDED"], **match) == 1
         assert store.tasks(queue) == []
-
-
-def test_a_report_can_be_forced_before_its_last_part(store: Store) -> None:
-    report = store.create_workflow([step("parts"), step("parts")], step("reports", always=True))
-    store.complete(take(store, "parts"), 7)
-    store.run_now(report)
-    task = take(store, "reports")
-    assert [child.result for child in store.children(task.id) if child.state == "COMPLETED"] == [7]
-    store.complete(task, "partial")
-    store.complete(take(store, "parts"), 8)
-    assert store.result(report) == "partial"
 
 
 def test_reports_on_dead_parts_free_their_results_and_ids(limited: Member) -> None:

@@ -113,12 +113,13 @@ def test_a_workflow_shows_and_pickles_its_status() -> None:
     assert pickle.loads(pickle.dumps(workflow)) == workflow  # noqa: S301
 
 
-def test_only_create_workflow_flags_a_first_step(store: Store) -> None:
+def test_taken_unique_key_rejects_a_chain_in_a_transaction_too(store: Store) -> None:
     store.create("parts", unique_key="nightly")
     steps = chain(step("parts", unique_key="nightly"), step("reports", always=True))
     with pytest.raises(DuplicateError):
         store.create_workflow(steps)
-    assert store.write(*steps.effects).done
+    with pytest.raises(DuplicateError):
+        store.write(*steps.effects)
 
 
 def test_a_purge_spares_a_result_that_the_next_step_needs(store: Store) -> None:

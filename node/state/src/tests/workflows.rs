@@ -551,3 +551,44 @@ fn a_list_finds_workflows_by_the_group_and_labels_of_any_step() {
         ["b", ""]
     );
 }
+
+#[test]
+fn a_cancel_by_filter_takes_all_matches_of_a_workflow_in_one_entry() {
+    let mut world = World::at_level(
+        Level::LATEST,
+        Limits {
+            tick_items_max: 1,
+            ..Limits::default()
+        },
+    );
+    world.one(budgets(1 << 30, 1 << 30));
+    let step = |text: &str, parent: &str, waits_with: &str| {
+        let fields = v1::NewTask {
+            parent: parent.into(),
+            waits_with: waits_with.into(),
+            ..Default::default()
+        };
+        Effect::CreateTask(CreateEffect {
+            queue: name(&text[..4]),
+            new: creation(text, fields),
+        })
+    };
+    let steps = vec![
+        step("last", "", ""),
+        step("copy1", "last", ""),
+        step("copy2", "last", "copy1"),
+        step("lock", "copy1", ""),
+    ];
+    world.send(&write("r", Vec::new(), steps)).unwrap();
+    let pending = TaskFilter::new(name("copy"), Selection::of_states([Pending]));
+    world.one(Command::Act(action_of(
+        Target::Filter(pending),
+        Action::Cancel,
+    )));
+    assert_eq!(
+        world.act("lock", Action::Run),
+        Err(Rejection::CancelledLater { id: id("lock") })
+    );
+    let _ = world.act("copy1", Action::Run);
+    assert_eq!(world.states(["lock", "copy2"]), [Cancelled; 2]);
+}

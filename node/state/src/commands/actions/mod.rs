@@ -103,6 +103,8 @@ impl Action {
 pub(crate) struct Scans {
     /// The joins that a retry has visited.
     joins: BTreeSet<Seq>,
+    /// The workflows that a filter has been applied to as a whole.
+    matched: BTreeSet<Seq>,
     /// The workflows in which the action was rejected after a pass.
     rejected: BTreeMap<Seq, Rejection>,
     /// For `legacy_workflows`: the parents whose dead letters have been cancelled, and the results that a retry of each
@@ -258,9 +260,15 @@ impl State {
                     let checked = plan.check_space(self, &act.namespace, &mut Scans::default());
                     checked.map(|()| _ = plan.act(self))
                 }
-                Match::Step(state) => self
-                    .act_on_step(by, act, seq, Named::ByFilter(state), scans)
-                    .map(drop),
+                Match::Step(state) => {
+                    let others = self.steps_to_cancel_with(seq, act, filter, among, scans);
+                    self.act_on_step(by, act, seq, Named::ByFilter(state), scans)?;
+                    for (seq, state) in others {
+                        // A rejection is reported when the scan reaches that step.
+                        let _ = self.act_on_step(by, act, seq, Named::ByFilter(state), scans);
+                    }
+                    Ok(())
+                }
             });
             match acted {
                 Some(Ok(())) => {
@@ -279,6 +287,35 @@ impl State {
             }
         }
         progress.into()
+    }
+
+    /// The later matches in the workflow of a match. Its cancel may stop them, and the next entry would then miss them.
+    fn steps_to_cancel_with(
+        &self,
+        first: Seq,
+        act: &TaskAction,
+        filter: &TaskFilter,
+        among: Option<&[u64]>,
+        scans: &mut Scans,
+    ) -> Vec<(Seq, TaskState)> {
+        let found = self
+            .row(first)
+            .and_then(|row| Some((row.queue, row.step()?.workflow)));
+        let Some((queue, workflow)) =
+            found.filter(|it| act.action == Action::Cancel && scans.matched.insert(it.1))
+        else {
+            return Vec::new();
+        };
+        let later = self.index.workflows.steps.after(workflow, first);
+        let later =
+            later.filter(|seq| among.is_none_or(|found| found.binary_search(&seq.0).is_ok()));
+        let rows = later.filter_map(|seq| self.row(seq));
+        let rows = rows.filter(|row| {
+            row.queue == queue && !row.has_changed_since(act.seen) && filter.matches(row)
+        });
+        rows.filter(|row| steps::concerns(act.action, row))
+            .map(|row| (row.seq, row.state()))
+            .collect()
     }
 
     /// Whether deleting the task takes something from a workflow that can go on.

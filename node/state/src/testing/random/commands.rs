@@ -118,7 +118,7 @@ impl Draw<'_> {
             Command::Act(_), self.weight(Actions, 16) + self.weight(BulkActions, 6) => Command::Act(self.action()),
             Command::Write(_), self.weight(FanOut, creates(10)) => self.fan_out(),
             Command::Write(_), self.weight(Successors, 8) => self.successor(),
-            Command::Write(_), self.weight(Records, 30) + self.weight(Transactions, 16) => self.transaction(),
+            Command::Write(_), self.weight(Records, 30) + self.weight(MostlyRecords, 300) + self.weight(Transactions, 16) => self.transaction(),
             Command::ConfigureQueue(_), 4 * usize::from(self.has_settings()) + self.weight(GroupOverrides, 6) => Command::ConfigureQueue(self.configure()),
             Command::Schedule(_), self.weight(Schedules, 14) => Command::Schedule(self.schedule_change()),
             Command::ReserveMembers(_), self.weight(Members, 3) => self.reserve_members(),

@@ -40,6 +40,8 @@ enum Growth {
     Items(Items),
     /// The copies of all commands arrive together.
     Commands,
+    /// The copies of each command arrive together, and so fill an entry.
+    Bursts,
     /// Each copy of the commands waits for the previous one, as a worker does. The last copies come first, so that a
     /// chain runs from its first step on.
     Rounds,
@@ -59,7 +61,7 @@ impl Load {
         let names = Names::random(choices);
         // A history is short, and a record needs several transactions in a row to get anywhere.
         let topics = match choices.percent(20) {
-            true => Topics::from_iter([Topic::Records]),
+            true => Topics::from_iter([Topic::Records, Topic::MostlyRecords]),
             false => Topics::random(choices),
         };
         let generator = Generator {
@@ -73,7 +75,8 @@ impl Load {
             let growth = choices.weighted(&[
                 (5, Growth::Items(Items::Grouped)),
                 (1, Growth::Items(Items::Interleaved)),
-                (5, Growth::Commands),
+                (3, Growth::Commands),
+                (5, Growth::Bursts),
                 (1, Growth::Rounds),
             ]);
             let mut commands = Vec::new();
@@ -154,6 +157,12 @@ impl Phase {
             Growth::Rounds => (0..size)
                 .rev()
                 .for_each(|it| submit_each(it, Items::Single)),
+            Growth::Bursts => {
+                for command in &self.commands {
+                    let amplifier = self.amplifier(names, &store.world.state, size);
+                    store.submit(amplifier.copies(command, Amplifier::command));
+                }
+            }
             Growth::Commands => {
                 let amplifier = self.amplifier(names, &store.world.state, size);
                 let copies = |it| amplifier.copies(it, Amplifier::command);

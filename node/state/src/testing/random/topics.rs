@@ -77,6 +77,8 @@ topics! {
     Unhandled 30 UnhandledReleases;
     /// Changes of single settings, and creates with a relative delay.
     Updates 30 PartialUpdates;
+    /// Transactions crowd out the other commands.
+    MostlyRecords 0 Records;
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -62,11 +62,15 @@ impl Draw<'_> {
 
     /// A key, with its record's revision and lease token, which may be outdated.
     fn record(&self) -> (Key, u64, Token) {
+        self.record_leased_in(33)
+    }
+
+    fn record_leased_in(&self, percent: u32) -> (Key, u64, Token) {
         let index = &self.state.record_index;
-        let known = match self.below(3) {
-            0 => self.any(index.leases.iter()),
-            1 => self.any(index.changes.iter()),
-            _ => None,
+        let known = match (self.percent(percent), self.coin()) {
+            (true, _) => self.any(index.leases.iter()),
+            (false, true) => self.any(index.changes.iter()),
+            (false, false) => None,
         };
         let key = known.map_or_else(|| key(&self.below(12).to_string()), |row| key(row.key()));
         let found = self.state.record(&self.namespace, &key);
@@ -78,7 +82,7 @@ impl Draw<'_> {
     fn held(&self) -> HeldLease {
         any_variant!(self, HeldLease {
             HeldLease::Record { .. }, self.weight(Records, 1) => {
-                let (key, _, token) = self.record();
+                let (key, _, token) = self.record_leased_in(85);
                 HeldLease::Record { key, token }
             },
             HeldLease::Task { .. }, self.weight(Transactions, 1) => {
@@ -137,7 +141,7 @@ impl Draw<'_> {
                 ephemeral: self.coin(),
             }),
             Effect::Release(_), records => {
-                let (key, _, token) = self.record();
+                let (key, _, token) = self.record_leased_in(85);
                 Effect::Release(Release { key, token })
             },
             Effect::Extend(_), 2 => Effect::Extend(ExtendLease { held: self.held(), lease_ms: self.lease_ms() }),

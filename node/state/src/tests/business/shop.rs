@@ -488,9 +488,14 @@ impl Shop {
                 };
                 self.world.state.workflow_page(None, &query).ok()
             };
-            if let Some(page) = order.steps.iter().find_map(read) {
-                order.status = page.summary.status;
-            }
+            order.status = match (order.steps.iter().find_map(read), order.status) {
+                (Some(page), _) => page.summary.status,
+                // It has ended and left since the last read.
+                (None, WorkflowStatus::Running | WorkflowStatus::Failing) => {
+                    WorkflowStatus::Unspecified
+                }
+                (None, last_read) => last_read,
+            };
         }
     }
 }
