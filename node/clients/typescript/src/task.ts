@@ -1,6 +1,7 @@
 import { unixMs } from "./clock.js";
 import { types } from "node:util";
 import { JSON_TYPE, decode, delay, encode, newId, positive, toFields, withJson, type Body } from "./protocol/codec.js";
+import { rejection } from "./protocol/rejection.js";
 import * as v1 from "./protocol/v1.js";
 import { hasSchema, validate, type QueueRef } from "./queue.js";
 
@@ -101,5 +102,7 @@ export function decodeClaimed<P, R>({ task, lease_token, lease_ms }: ClaimedJson
 
 /** Turns a task's delay into a time, as the store does. */
 export function withStartTime(task: v1.NewTaskJson): v1.NewTaskJson {
+  if (task.delay_ms && task.not_before_ms)
+    throw rejection("INVALID_FIELD", "delay_ms cannot be combined with not_before_ms");
   return task.delay_ms ? { ...task, not_before_ms: unixMs() + task.delay_ms } : task;
 }

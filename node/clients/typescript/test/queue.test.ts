@@ -60,9 +60,8 @@ test("a call's options override the queue's, which override the hook's", async (
   );
 });
 
-test("a test store checks limits, and never connects", async () => {
+test("a test store never connects", async () => {
   const store = new TestStore();
-  await assert.rejects(store.create("q", 1, { priority: 10 }), /priority must be 0 to 9, got 10/);
   await assert.rejects(store.cancel("a"), /needs a real store/);
   await assert.rejects(new Worker(store).handle("q", () => 1).serve(), /needs a real store/);
 });

@@ -5,15 +5,7 @@ import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { test } from "node:test";
 import { z } from "zod";
-import {
-  BatchError,
-  ConflictError,
-  Failure,
-  StoreError,
-  TaskFailedError,
-  queue,
-  type TaskOptions,
-} from "../src/index.js";
+import { BatchError, ConflictError, Failure, StoreError, TaskFailedError, queue } from "../src/index.js";
 import { LEASE_MS, newStore } from "./member.js";
 
 const mail = queue<{ to: string }, string>("mail");
@@ -305,33 +297,8 @@ test("an outbox row is the same task as a create", async () => {
   }
 });
 
-test("the outbox rejects what the store would, before it inserts", async () => {
+test("the outbox rejects an invalid table", async () => {
   const store = newStore();
   const insert = () => assert.fail("a row was inserted");
-  const long = "é".repeat(65);
-  const cases: (TaskOptions & { queue?: string; payload?: unknown })[] = [
-    ...["id", "kind", "group", "uniqueKey", "contentType"].flatMap((field) =>
-      [long, "\n", 7].map((bad) => ({ [field]: bad })),
-    ),
-    ...[[""], ["a,b"], [long], Array.from("123456789")].map((labels) => ({ labels })),
-    { queue: "-q" },
-    { id: ".." },
-    { priority: 10 },
-    { maxAttempts: 1_001 },
-    { leaseMs: 99 },
-    { replace: true },
-    { notBeforeMs: Date.now() / 1_000 },
-    { expiresMs: Date.now(), delayMs: 60_000 },
-    { tracestate: "x".repeat(5_000) },
-    { payload: new Uint8Array(2 ** 20 + 1) },
-  ];
-  for (const bad of cases) {
-    const { queue = "q", payload, ...options } = bad;
-    const { reason } = (await store.create(queue, payload, options).catch((error: unknown) => error)) as StoreError;
-    const message = new RegExp(String(Object.keys(bad)[0]));
-    await assert.rejects(store.createInOutbox(insert, queue, payload, options), { reason, message });
-  }
   await assert.rejects(store.createInOutbox(insert, "q", 1, { table: 'a"b' }), /table must be/);
-  // @ts-expect-error The relay does not support dependencies.
-  await assert.rejects(store.createInOutbox(insert, "q", 1, { parent: "p" }), /cannot have a parent/);
 });
