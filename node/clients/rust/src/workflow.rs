@@ -203,10 +203,6 @@ impl TaskStoreClient {
             ));
         }
         let id = last.task.id.clone();
-        // A recorder rejects no duplicates itself.
-        if self.recorder().is_some_and(|it| it.has_task(&id)) {
-            return Ok(id);
-        }
         let is_own = |(fact, value): &(String, String)| fact == "id" && *value == id;
         match self.create_workflow(namespace, steps).await {
             Err(error) if error.reason() == "DUPLICATE" && error.facts.iter().any(is_own) => Ok(id),

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use prost::Message;
 use serde::de::DeserializeOwned;
-use tonic::Status;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt};
 
 use crate::typed_queue::decode;
 use crate::v1::TaskState::{Available, Cancelled, Completed, Discarded, Running};
@@ -14,7 +15,7 @@ use crate::{CallError, Failure, Method, Outcome, TaskStoreClient, TypedQueue, lo
 
 const FAILING_ERROR_BYTES_MAX: usize = 256;
 
-/// Records the tasks that a producer creates. It neither checks the store's limits nor deduplicates.
+/// Records the tasks that a producer creates. It checks no limits, and only a transaction rejects an id that exists.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder(Arc<Mutex<Recording>>);
 
@@ -48,10 +49,6 @@ impl Recorder {
     pub fn payloads<P: DeserializeOwned>(&self, queue: &TypedQueue<P>) -> Vec<P> {
         let payload = |task: &v1::NewTask| decode(&task.payload).expect("invalid payload");
         self.tasks(queue).iter().map(payload).collect()
-    }
-
-    pub(crate) fn has_task(&self, id: &str) -> bool {
-        locked(&self.0).find(id).is_ok()
     }
 
     pub(crate) fn call<Q: Method>(&self, request: &Q) -> Result<Q::Answer, CallError> {
@@ -209,6 +206,10 @@ impl Recording {
                 _ => return Err(unsupported("this effect")),
             }
         }
+        let mut ids = creates.iter().flat_map(|it| &it.task).map(|it| &it.id);
+        if let Some(id) = ids.find(|id| !id.is_empty() && self.find(id).is_ok()) {
+            return Err(duplicate(id));
+        }
         for create in creates {
             self.record(
                 &write.namespace,
@@ -342,6 +343,16 @@ fn group(group: String, settings: Option<v1::GroupSettings>) -> Vec<u8> {
         ..Default::default()
     }
     .encode_to_vec()
+}
+
+fn duplicate(id: &str) -> Status {
+    let details =
+        ErrorDetails::with_error_info("DUPLICATE", "", [("id".to_owned(), id.to_owned())]);
+    Status::with_error_details(
+        Code::AlreadyExists,
+        format!("task {id} already exists"),
+        details,
+    )
 }
 
 fn unsupported(what: &str) -> Status {
