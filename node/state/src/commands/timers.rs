@@ -126,7 +126,7 @@ impl State {
                     (now.retryable(wait_ms), error)
                 }
             };
-            let error_before = error.map(|error| history.error.replace(error));
+            let error_before = error.map(|error| history.error.replace(error.into()));
             (row.queue, error_before)
         });
         let Some((queue, error_before)) = ended else {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{AttemptError, AttemptStart, Feature, Seq, WallTime};
+use crate::model::{AttemptError, AttemptStart, Feature, LastError, Seq, WallTime};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
 
 impl State {
     /// Records that the task's attempt has failed or completed. `before` is the task's previous error.
-    pub(crate) fn end_attempt(&mut self, seq: Seq, before: Option<Box<str>>, failed: bool) {
+    pub(crate) fn end_attempt(&mut self, seq: Seq, before: Option<LastError>, failed: bool) {
         let now_ms = self.now().wall_time_ms;
         let row = self.tables.tasks.get(seq);
         let started = row.and_then(|row| Some((row.queue, row.history().start.as_ref()?)));
@@ -24,7 +24,7 @@ impl State {
     pub(crate) fn record_outcome(
         &mut self,
         seq: Seq,
-        before: Option<Box<str>>,
+        before: Option<LastError>,
         failed_ms: Option<WallTime>,
     ) {
         self.update_errors(seq, before, failed_ms, None);
@@ -33,7 +33,7 @@ impl State {
     fn update_errors(
         &mut self,
         seq: Seq,
-        before: Option<Box<str>>,
+        before: Option<LastError>,
         failed_ms: Option<WallTime>,
         start: Option<Arc<AttemptStart>>,
     ) {

@@ -160,7 +160,7 @@ impl State {
         let error_before = self.update(seq, |row| {
             let history = row.history_mut();
             history.phase = now.cancelled(CancelCause::User);
-            history.error.replace(error)
+            history.error.replace(error.into())
         });
         self.record_outcome(seq, error_before.flatten(), None);
     }
@@ -181,7 +181,9 @@ impl State {
         };
         let mut earlier = iter::successors(first(seq), |row| first(row.seq)).take(steps_max);
         match earlier.find(|row| row.state() != TaskState::Completed) {
-            Some(child) if child.is_stopped() => child.history().error.clone().unwrap_or_default(),
+            Some(child) if child.is_stopped() => {
+                child.history().error.as_deref().unwrap_or_default().into()
+            }
             Some(child) => format!("{}{}", failure::STOPPED, child.id).into(),
             None => failure::STOPPED.into(),
         }

@@ -76,7 +76,7 @@ impl State {
             .details()
             .map_or_else(Carried::default, |found| found.view(&mut task));
         match row.extras().link.as_deref() {
-            None => {}
+            None => task.step = task.needs_success,
             Some(Link::Step(step)) => self.view_step(row, step, &mut task),
             Some(Link::Legacy(link)) => self.view_legacy_link(row, link, &mut task),
         }

@@ -43,7 +43,7 @@ fn row(seq: u64) -> TaskRow {
 #[test]
 fn a_row_fits_its_allocator_size_class() {
     assert_eq!(size_of::<TaskRow>(), 128);
-    assert_eq!(size_of::<History>(), 96);
+    assert_eq!(size_of::<History>(), 88);
     assert_eq!(size_of::<Extras>(), 64);
 }
 

@@ -1,5 +1,6 @@
 //! The error history of a task.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,24 @@ pub struct AttemptError {
     /// Stored beside the row, in `Row::StartedErrors`.
     #[serde(skip)]
     pub start: Option<Arc<AttemptStart>>,
+}
+
+/// A thin pointer, because most tasks never fail.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LastError(Box<Box<str>>);
+
+impl<T: Into<Box<str>>> From<T> for LastError {
+    fn from(text: T) -> LastError {
+        LastError(Box::new(text.into()))
+    }
+}
+
+impl Deref for LastError {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
 }
 
 /// The approximate memory use of an error history.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AttemptStart, Availability, CancelCause, Extras, Feature, Now, PayloadFacts, Phase, QueueId,
-    Seq, TaskId, TaskState, WallTime, failure,
+    AttemptStart, Availability, CancelCause, Extras, Feature, LastError, Now, PayloadFacts, Phase,
+    QueueId, Seq, TaskId, TaskState, WallTime, failure,
 };
 use limits::RESPONSE_ROW_BYTES;
 
@@ -215,7 +215,7 @@ pub struct History {
     pub token: u64,
     /// Makes the last settle idempotent, even after a failure that will be retried.
     pub last_settle: Option<LastSettle>,
-    pub error: Option<Box<str>>,
+    pub error: Option<LastError>,
     /// Of the current or last attempt.
     pub start: Option<Arc<AttemptStart>>,
 }

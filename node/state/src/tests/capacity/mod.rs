@@ -105,6 +105,7 @@ impl Client<'_> {
             Outcome::Created(results) => {
                 results.into_iter().try_for_each(|result| result.map(drop))
             }
+            Outcome::BatchRejected { rejection, .. } => Err(rejection),
             other => panic!("{other:?}"),
         }
     }
