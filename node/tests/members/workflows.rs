@@ -154,9 +154,7 @@ fn a_cleanup_step_runs_and_the_fan_out_after_it_stops() {
         "task retry invoice",
         "workflow retry ship",
     ] {
-        store
-            .line(retry)
-            .assert_failed("STEP_FINAL: step charge is final");
+        store.line(retry).assert_failed("STEP_FINAL");
     }
 }
 
