@@ -622,13 +622,17 @@ test("a queue can be paused and resumed, and its tasks explain the wait", async 
 });
 
 test("a child links to its parent", async () => {
-  const tasks = [{ id: "report" }, { id: "part-1", parent: "report" }, { id: "part-2", parent: "report" }];
+  const tasks = [
+    { id: "report", always: true },
+    { id: "part-1", parent: "report" },
+    { id: "part-2", parent: "report" },
+  ];
   await post("shop/queues/reports/tasks:batch", { tasks });
   await settle("shop/queues/reports", "fail", { discard: true });
   await open("#/tasks/shop/part-2");
   await detail("Parent").getByRole("link").click();
   await visible(heading("report"));
-  await visible(page.getByText("Waiting for its children to finish."));
+  await visible(page.getByText("Waiting for earlier steps to finish."));
   await visible(page.getByText("1 unfinished, 1 failed"));
   await settle("shop/queues/reports", "complete", {});
   await visible(page.getByText("Waiting for a worker."));
@@ -997,8 +1001,9 @@ test("a running order is cancelled from its page, and nothing ships", async (t) 
   await visible(button("Cancel 4 steps"));
   await checkAppearance("cancel-workflow");
   await button("Cancel 4 steps").click();
-  await statusIs("Cancelled");
+  await visible(card("charge").getByText("Cancelling"));
   charge.end();
+  await statusIs("Cancelled");
 
   // The same worker ships a later order, and then has nothing left to do.
   await order("wanted");
@@ -1018,7 +1023,7 @@ test("a step's page cancels it with the steps before it, which wait for their wo
   await statusIs("Cancelling");
   await checkAppearance("step");
   await post("steps/tasks/quiet-charge:release", { lease_token: tasks[0].lease_token });
-  await link("quiet-notify").click();
+  await page.locator("#step-of").getByRole("link").click();
   await statusIs("Cancelled");
   await link("quiet-charge").click();
   await visible(page.getByText("A step of workflow quiet-notify Cancelled"));
@@ -1121,14 +1126,14 @@ test("ten similar branches have their own cards, and eleven become one chain", a
   }
 });
 
-test("a removed step leaves a labelled gap, also between two steps", async () => {
+test("a step that was removed between two others leaves a labelled gap", async () => {
   const chain = [
     ["notify"],
     ["ship", { parent: "notify" }],
     ["pack", { parent: "ship" }],
     ["charge", { parent: "pack" }],
   ];
-  const drawings = { charge: "Removed steps > pack > ship > notify", pack: "charge > Removed steps > ship > notify" };
+  const drawings = { charge: "pack > ship > notify", pack: "charge > Removed steps > ship > notify" };
   for (const [kind, expected] of Object.entries(drawings)) {
     await createWorkflow("gaps", kind, chain);
     await post(`gaps/tasks/${kind}-notify:cancel`);
@@ -1160,7 +1165,6 @@ test("fan-outs are drawn in sequence, nested and beside other steps, and a clean
   await createWorkflow("shapes", "locked", steps);
   await settle("shapes/queues/locked-charge", "fail", { discard: true });
   await settle("shapes/queues/locked-unlock", "complete");
-  await post("shapes/tasks/locked-charge:run");
   await open("#/workflow/shapes/locked-ship");
   assert.equal(await page.locator(".step", { hasText: "Cleanup" }).locator("strong").textContent(), "unlock");
   assert.equal(await drawnWorkflow(), "charge > unlock > ship");
