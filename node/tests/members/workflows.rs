@@ -149,12 +149,14 @@ fn a_cleanup_step_runs_and_the_fan_out_after_it_stops() {
         "{failed}"
     );
 
-    for retry in [
-        "task retry charge",
-        "task retry invoice",
-        "workflow retry ship",
+    for (retry, step) in [
+        ("task retry charge", "charge"),
+        ("task retry invoice", "unlock"),
+        ("workflow retry ship", "unlock"),
     ] {
-        store.line(retry).assert_failed("STEP_FINAL");
+        store
+            .line(retry)
+            .assert_failed(&format!("STEP_FINAL: step {step} is final"));
     }
 }
 
