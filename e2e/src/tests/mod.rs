@@ -103,6 +103,13 @@ impl TestContext {
         self.measure(name, start.elapsed().as_secs_f64());
     }
 
+    pub async fn allow_privileged_pods(&self) -> anyhow::Result<()> {
+        let label = "pod-security.kubernetes.io/enforce=privileged";
+        self.kubectl(&["label", "--overwrite", "namespace", &self.namespace, label])
+            .await
+            .map(drop)
+    }
+
     /// kubectl in the test's namespace.
     pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut all = vec!["--namespace", &self.namespace];

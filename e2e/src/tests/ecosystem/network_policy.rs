@@ -45,15 +45,7 @@ pub async fn is_enforced(test: TestContext) -> Result<()> {
 
 /// `keda` stands for KEDA's namespace.
 async fn check(test: &TestContext, keda: &TestContext) -> Result<()> {
-    let unrestricted = "pod-security.kubernetes.io/enforce=privileged";
-    test.kubectl(&[
-        "label",
-        "--overwrite",
-        "namespace",
-        &test.namespace,
-        unrestricted,
-    ])
-    .await?;
+    test.allow_privileged_pods().await?;
     let policy = manifest(test, "access.md", "kind: NetworkPolicy")?.to_string();
     let policy = policy.replace("demo", mailer::NAME);
     test.apply(&policy.replace("keda", &keda.namespace)).await?;

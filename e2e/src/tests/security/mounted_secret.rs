@@ -17,15 +17,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 const HOST_DIRS: [&str; 7] = ["/bin", "/lib", "/lib64", "/usr", "/opt", "/root", "/home"];
 
 pub async fn in_each_client(test: TestContext) -> Result<()> {
-    let unrestricted = "pod-security.kubernetes.io/enforce=privileged";
-    test.kubectl(&[
-        "label",
-        "--overwrite",
-        "namespace",
-        &test.namespace,
-        unrestricted,
-    ])
-    .await?;
+    test.allow_privileged_pods().await?;
     let store = test.ready_store("store", 1).await?;
     let client = store.client().await?.with_deadline(READY_TIMEOUT);
     let script = workspace()
